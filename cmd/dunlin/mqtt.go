@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -8,6 +9,7 @@ import (
 	"io"
 	"os"
 	"os/signal"
+	"slices"
 	"strings"
 	"syscall"
 	"text/tabwriter"
@@ -124,6 +126,7 @@ func removeSession(ctx context.Context, c *migrate.Client, f *mqttFlags) error {
 	return nil
 }
 
+// listSessions sorts by client id and user. The server returns sessions in the order in which they were last stored.
 func listSessions(ctx context.Context, c *migrate.Client) ([]sysapi.MQTTSession, error) {
 	list := []sysapi.MQTTSession{}
 	for next := uint64(0); ; {
@@ -136,6 +139,9 @@ func listSessions(ctx context.Context, c *migrate.Client) ([]sysapi.MQTTSession,
 		}
 		list = append(list, a.Sessions...)
 		if a.Next <= next {
+			slices.SortFunc(list, func(a, b sysapi.MQTTSession) int {
+				return cmp.Or(cmp.Compare(a.Client, b.Client), cmp.Compare(a.User, b.User))
+			})
 			return list, nil
 		}
 		next = a.Next

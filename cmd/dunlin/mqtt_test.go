@@ -48,8 +48,14 @@ func TestMQTTSessions(t *testing.T) {
 	s = testkit.Start(t, options)
 
 	text, err := runMQTTCommand(t, "sessions", "--server", s.ClientURL())
-	if lines := strings.Split(text, "\n"); err != nil || len(lines) != 4 || !strings.HasPrefix(lines[1], "lamp ") || !strings.HasSuffix(lines[1], " home/lamp (QoS 1)") {
+	lines := strings.Split(text, "\n")
+	if err != nil || len(lines) != 4 {
 		t.Fatalf("%v\n%s", err, text)
+	}
+	for i, id := range []string{"door", "lamp"} {
+		if line := lines[1+i]; !strings.HasPrefix(line, id+" ") || !strings.HasSuffix(line, " home/"+id+" (QoS 1)") {
+			t.Fatalf("row %d is not the session of %s:\n%s", 1+i, id, text)
+		}
 	}
 	lamp := join("lamp", 1)
 	text, err = runMQTTCommand(t, "sessions", "--json", "--server", s.ClientURL())
