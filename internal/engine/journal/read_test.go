@@ -12,7 +12,7 @@ import (
 func TestReadReleasedEntries(t *testing.T) {
 	j, _ := open(t, small(disk.NewMem(), "j"))
 	s := join(t, j, 7, 0)
-	read := 0
+	read, released := 0, uint64(0)
 	for round := range 20 {
 		last := uint64(0)
 		for range 70 {
@@ -21,22 +21,29 @@ func TestReadReleasedEntries(t *testing.T) {
 		must(t, s.wait(last))
 		if round%2 == 1 {
 			s.Release(last)
+			released = last
 		}
 		for range 3 {
 			last = s.propose(t, 10)
 			must(t, s.wait(last))
 			first, end := j.Bounds(7)
-			next := first.Index
-			must(t, j.ReadFrom(7, next, func(at Position, _ Kind, body []byte) bool {
-				if at.Index != next || string(body) != string(s.bodies[at.Index-1]) {
-					t.Fatalf("entry %d is %.20q", at.Index, body)
+			for next := first.Index; next <= end.Index; next = first.Index {
+				must(t, j.ReadFrom(7, next, func(at Position, _ Kind, body []byte) bool {
+					if at.Index != next || string(body) != string(s.bodies[at.Index-1]) {
+						t.Fatalf("entry %d is %.20q", at.Index, body)
+					}
+					next++
+					read++
+					return true
+				}))
+				if next == end.Index+1 {
+					break
 				}
-				next++
-				read++
-				return true
-			}))
-			if next != end.Index+1 {
-				t.Fatalf("entries %d to %d are there, and reading ends before %d", first.Index, end.Index, next)
+				// The writer may have given up a file during the read, but only one with released entries.
+				first, _ = j.Bounds(7)
+				if first.Index <= next || first.Index > released+1 {
+					t.Fatalf("entries %d to %d are there, %d are released, and reading ends before %d", first.Index, end.Index, released, next)
+				}
 			}
 		}
 	}
