@@ -357,7 +357,7 @@ func TestSlowCallout(t *testing.T) {
 	sv.decide = byName(t)
 	s := testkit.Start(t, calloutOptions(sv.issuer))
 	auth := join(t, s, nats.UserInfo("auth", "auth"))
-	late := make(chan *nats.Msg, 1)
+	late, answered := make(chan *nats.Msg, 1), make(chan error, 2)
 	_, err := auth.Subscribe("$SYS.REQ.USER.AUTH", func(m *nats.Msg) {
 		r, err := jwt.DecodeAuthorizationRequestClaims(string(m.Data))
 		if err == nil && r.ConnectOptions.Username == "slow" {
@@ -368,17 +368,22 @@ func TestSlowCallout(t *testing.T) {
 		if err == nil {
 			answer = sv.answer(r)
 		}
-		if err = errors.Join(err, m.Respond([]byte(answer)), m.Respond([]byte("again"))); err != nil {
-			t.Error(err)
-		}
+		answered <- errors.Join(err, m.Respond([]byte(answer)), m.Respond([]byte("again")), auth.Flush())
 	})
 	if err := errors.Join(err, auth.Flush()); err != nil {
 		t.Fatal(err)
 	}
+	joinAnsweredTwice := func() {
+		t.Helper()
+		nc := join(t, s, nats.UserInfo("joe", "x"))
+		if err := errors.Join(<-answered, nc.Flush()); err != nil {
+			t.Fatal(err)
+		}
+	}
 	slow := testkit.Dial(t, s.Address())
 	slow.Send("CONNECT {\"user\":\"slow\",\"pass\":\"x\"}\r\nPING\r\n")
 	m := <-late
-	join(t, s, nats.UserInfo("joe", "x"))
+	joinAnsweredTwice()
 	if line := slow.Line(); line != "-ERR 'Authentication Timeout'" {
 		t.Errorf("a client whose answer does not come is told %q", line)
 	}
@@ -390,7 +395,7 @@ func TestSlowCallout(t *testing.T) {
 	if err := errors.Join(m.Respond([]byte(sv.answer(r))), auth.Flush()); err != nil {
 		t.Fatal(err)
 	}
-	join(t, s, nats.UserInfo("joe", "x"))
+	joinAnsweredTwice()
 	if n := s.NumClients(); n > 3 {
 		t.Errorf("%d clients are connected; the late answer has let one in", n)
 	}
