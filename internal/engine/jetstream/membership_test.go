@@ -76,7 +76,9 @@ func TestReplicaLearnsLater(t *testing.T) {
 		f.until("$JS.API.STREAM.CREATE.S", `{"name":"S","subjects":["s"]}`, `"did_create":true`)
 		_, first := f.expect("s", "before", `"seq":1}`)
 		late := first%3 + 1
+		f.mu.Lock()
 		f.drop = func(to consensus.Node, frame []byte) bool { return to == late && frame[0] == consensus.FrameKind }
+		f.mu.Unlock()
 		f.until("$JS.API.STREAM.UPDATE.S", `{"name":"S","subjects":["s"],"num_replicas":3}`, `"num_replicas":3`)
 		time.Sleep(time.Second)
 		f.mu.Lock()
@@ -409,7 +411,9 @@ func TestOneGroupBegins(t *testing.T) {
 			}
 			f.start(3, f.kill(3))
 		}
+		f.mu.Lock()
 		f.drop = nil
+		f.mu.Unlock()
 		f.start(1, one)
 		f.start(2, two)
 		time.Sleep(10 * time.Second)

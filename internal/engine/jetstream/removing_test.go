@@ -6,8 +6,11 @@ import (
 	"math/rand/v2"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"dunlin/internal/base/disk"
+	"dunlin/internal/engine/jetstream"
 	"dunlin/internal/proto/jsapi"
 )
 
@@ -29,38 +32,72 @@ func (w *world) state() jsapi.StreamState {
 	return info.State
 }
 
+// slowJournal makes each sync of the journal take this long. In a synctest bubble, a command is then committed only
+// when all other goroutines are blocked.
+func slowJournal(delay time.Duration) func(*jetstream.Options) {
+	return func(o *jetstream.Options) { o.FS = delayedDisk{o.FS, delay} }
+}
+
+type delayedDisk struct {
+	disk.FS
+	delay time.Duration
+}
+
+type delayedFile struct {
+	disk.File
+	delay time.Duration
+}
+
+func (d delayedDisk) file(name string, open func(string) (disk.File, error)) (disk.File, error) {
+	f, err := open(name)
+	if err != nil || !strings.Contains(name, "journal") {
+		return f, err
+	}
+	return delayedFile{f, d.delay}, nil
+}
+
+func (d delayedDisk) Open(name string) (disk.File, error)   { return d.file(name, d.FS.Open) }
+func (d delayedDisk) Create(name string) (disk.File, error) { return d.file(name, d.FS.Create) }
+
+func (f delayedFile) Sync() error {
+	time.Sleep(f.delay)
+	return f.File.Sync()
+}
+
 // TestPublishersAreServedDuringAPurge stores messages while others are removed. Messages that arrive after the start of
 // the purge stay, and the response contains the number of all removed ones.
 func TestPublishersAreServedDuringAPurge(t *testing.T) {
 	for _, storage := range []string{"file", "memory"} {
 		t.Run(storage, func(t *testing.T) { // in memory, a purge may end before a publisher has a response
-			w := start(t, disk.NewMem())
-			defer w.stop()
-			w.api("STREAM.CREATE.S", fmt.Sprintf(`{"name":"S","subjects":["s.>"],"storage":%q}`, storage), nil)
-			w.api("CONSUMER.CREATE.S.c", `{"stream_name":"S","config":{"durable_name":"c","filter_subject":"s.a","ack_policy":"explicit"}}`, nil)
-			w.fill(2000)
-			answers, stored := w.ask("$JS.API.STREAM.PURGE.S", `{"filter":"s.a"}`), uint64(0)
-			var answer jsapi.PurgeResponse
-			for !answer.Success {
-				w.publish("s.a", "", "new")
-				stored++
-				select {
-				case text := <-answers:
-					if err := json.Unmarshal([]byte(strings.TrimSpace(text)), &answer); err != nil || !answer.Success {
-						t.Fatal(text, err)
+			synctest.Test(t, func(t *testing.T) {
+				w := start(t, disk.NewMem(), slowJournal(time.Millisecond)) // the purge cannot outrun the publisher
+				defer w.stop()
+				w.api("STREAM.CREATE.S", fmt.Sprintf(`{"name":"S","subjects":["s.>"],"storage":%q}`, storage), nil)
+				w.api("CONSUMER.CREATE.S.c", `{"stream_name":"S","config":{"durable_name":"c","filter_subject":"s.a","ack_policy":"explicit"}}`, nil)
+				w.fill(2000)
+				answers, stored := w.ask("$JS.API.STREAM.PURGE.S", `{"filter":"s.a"}`), uint64(0)
+				var answer jsapi.PurgeResponse
+				for !answer.Success {
+					w.publish("s.a", "", "new")
+					stored++
+					select {
+					case text := <-answers:
+						if err := json.Unmarshal([]byte(strings.TrimSpace(text)), &answer); err != nil || !answer.Success {
+							t.Fatal(text, err)
+						}
+					default:
 					}
-				default:
 				}
-			}
-			st := w.state()
-			left := st.Subjects["s.a"]
-			if storage == "file" && left < 2 || left+answer.Purged != 1000+stored || st.Subjects["s.b"] != 1000 {
-				t.Errorf("%d were purged and %d published meanwhile, and there are %v", answer.Purged, stored, st.Subjects)
-			}
-			var c jsapi.ConsumerResponse
-			if w.api("CONSUMER.INFO.S.c", "", &c); c.NumPending != left {
-				t.Errorf("the consumer waits for %d messages of %d", c.NumPending, left)
-			}
+				st := w.state()
+				left := st.Subjects["s.a"]
+				if storage == "file" && left < 2 || left+answer.Purged != 1000+stored || st.Subjects["s.b"] != 1000 {
+					t.Errorf("%d were purged and %d published meanwhile, and there are %v", answer.Purged, stored, st.Subjects)
+				}
+				var c jsapi.ConsumerResponse
+				if w.api("CONSUMER.INFO.S.c", "", &c); c.NumPending != left {
+					t.Errorf("the consumer waits for %d messages of %d", c.NumPending, left)
+				}
+			})
 		})
 	}
 }
