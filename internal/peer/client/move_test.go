@@ -12,6 +12,7 @@ import (
 	"dunlin/internal/peer/client"
 	"dunlin/internal/proto/sysapi"
 	"dunlin/internal/proto/wire"
+	"dunlin/internal/testkit"
 )
 
 // TestMovable: clients that wait for a response, or receive messages, are not moved.
@@ -34,15 +35,15 @@ func TestMovable(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			p := serve(t, nil, nil)
 			p.ReadInfo()
+			before := time.Now()
 			if c.says != "" {
 				p.Send("%s", c.says)
 				p.Sync()
 			}
-			now := time.Now()
-			if _, ok := p.served.Movable(now.Add(c.from - time.Second)); ok {
+			if _, ok := p.served.Movable(before.Add(c.from - time.Second)); ok {
 				t.Errorf("can go after %v", c.from-time.Second)
 			}
-			if _, ok := p.served.Movable(now.Add(c.from + time.Second)); ok != (c.from < time.Hour) {
+			if _, ok := p.served.Movable(time.Now().Add(c.from + time.Second)); ok != (c.from < time.Hour) {
 				t.Errorf("after %v it can go: %v", c.from+time.Second, ok)
 			}
 		})
@@ -60,12 +61,14 @@ func TestMovable(t *testing.T) {
 		p.ReadInfo()
 		p.Send("%s", login+"SUB r 1\r\nPUB q r 0\r\n\r\n")
 		p.Sync()
+		before := time.Now()
 		p.Send("PUB r 0\r\n\r\n") // in a separate batch, like a response from another client
 		p.Sync()
-		for after, want := range map[time.Duration]bool{4 * time.Second: false, 6 * time.Second: true} {
-			if _, ok := p.served.Movable(time.Now().Add(after)); ok != want {
-				t.Errorf("after %v it can go: %v", after, ok)
-			}
+		if _, ok := p.served.Movable(before.Add(4 * time.Second)); ok {
+			t.Error("can go after 4s")
+		}
+		if _, ok := p.served.Movable(time.Now().Add(6 * time.Second)); !ok {
+			t.Error("cannot go after 6s")
 		}
 	})
 }
@@ -127,9 +130,8 @@ func TestMove(t *testing.T) {
 	}
 	p := serveOn(t, ours, theirs, nil, func(cfg *client.Config) { cfg.Info.ConnectURLs = []string{"a:1", "b:1", "c:1"} })
 	p.Login(`"protocol":1`)
-	if !p.served.Move([]string{"b:1"}) {
-		t.Fatal("the client stays")
-	}
+	// Move refuses until the write that answered the login has returned.
+	testkit.Eventually(t, "the client is moved", func() bool { return p.served.Move([]string{"b:1"}) })
 	if p.ReadInfo(); !strings.Contains(p.Info, `"connect_urls":["b:1"]`) {
 		t.Errorf("the client is told %s", p.Info)
 	}
