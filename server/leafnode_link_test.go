@@ -20,7 +20,8 @@ func TestLeafSilence(t *testing.T) {
 	path := newRelay(t)
 	path.aim(h.LeafNodeAddr())
 	l := leafOf(t, "L", func(o *server.Options) {
-		o.PingInterval, o.LeafNodes.Reconnect = 50*time.Millisecond, 10*time.Millisecond
+		// The interval also applies to clients, and to the connection while it works: three of them must outlast a stall.
+		o.PingInterval, o.LeafNodes.Reconnect = time.Second, 10*time.Millisecond
 		o.LeafNodes.Remotes = []*config.RemoteLeaf{{URLs: []*url.URL{{Scheme: "nats-leaf", Host: path.Addr().String()}}, IgnoreDiscoveredServers: true}}
 	})
 	testkit.Eventually(t, "it is connected", func() bool { return l.NumLeafNodes() == 1 })
@@ -30,7 +31,7 @@ func TestLeafSilence(t *testing.T) {
 	testkit.Eventually(t, "the leaf node notices", func() bool {
 		down.Send("PUB svc 1\r\nx\r\n")
 		down.Sync()
-		return l.Log.Count("Stale") > 0
+		return l.Log.Count("lid:", "Stale") > 0
 	})
 	path.release()
 	testkit.Join(t, l.Address(), "").Reached(up, "svc")
@@ -54,6 +55,12 @@ func TestLeafReplaced(t *testing.T) {
 
 // TestLeafCompression: the compression depends on the settings of both sides.
 func TestLeafCompression(t *testing.T) {
+	mode := func(name string) config.Compression {
+		if name == "" { // the default is s2_auto, which would start to compress after a slow round trip
+			return config.Compression{RTTThresholds: []time.Duration{time.Hour}}
+		}
+		return config.Compression{Mode: name}
+	}
 	for _, c := range []struct{ hub, edge, want string }{
 		{"", "", "s2_uncompressed"}, {"s2_fast", "accept", "s2_fast"}, {"accept", "s2_better", "s2_better"}, {"off", "", "off"}, {"accept", "accept", "off"},
 	} {
@@ -61,11 +68,11 @@ func TestLeafCompression(t *testing.T) {
 			monitored := func(o *server.Options) { o.HTTPHost, o.HTTPPort = "127.0.0.1", -1 }
 			h := hub(t, "H", func(o *server.Options) {
 				monitored(o)
-				o.LeafNodes.Compression.Mode = c.hub
+				o.LeafNodes.Compression = mode(c.hub)
 			})
 			l := leafOf(t, "L", func(o *server.Options) {
 				monitored(o)
-				o.LeafNodes.Remotes[0].Compression.Mode = c.edge
+				o.LeafNodes.Remotes[0].Compression = mode(c.edge)
 			}, h)
 			converse(t, testkit.Join(t, h.Address(), ""), testkit.Join(t, l.Address(), ""), strings.Repeat("long.", 200)+"svc")
 			for _, s := range []*testkit.Server{h, l} {

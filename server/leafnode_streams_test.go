@@ -93,7 +93,9 @@ func TestLeafMigrates(t *testing.T) {
 	h := hub(t, "H", nil)
 	paths := make(map[string]*relay)
 	for i := range 3 {
-		paths[string(rune('A'+i))] = newRelay(t)
+		path := newRelay(t)
+		path.aim(h.LeafNodeAddr()) // a failed first attempt would already move the leaders
+		paths[string(rune('A'+i))] = path
 	}
 	edge := form(t, 3, func(i int, o *server.Options) {
 		o.ServerName, o.JetStream, o.StoreDir = string(rune('A'+i)), true, t.TempDir()
@@ -101,9 +103,6 @@ func TestLeafMigrates(t *testing.T) {
 			URLs: []*url.URL{{Scheme: "nats-leaf", Host: paths[o.ServerName].Addr().String()}}, IgnoreDiscoveredServers: true, Migrate: true,
 		}}
 	})
-	for _, p := range paths {
-		p.aim(h.LeafNodeAddr())
-	}
 	js := streamsOf(t, edge[0])
 	var s jetstream.Stream
 	testkit.Eventually(t, "there is a stream", func() (ok bool) {
@@ -112,7 +111,16 @@ func TestLeafMigrates(t *testing.T) {
 		return err == nil
 	})
 	testkit.Eventually(t, "all are connected", func() bool { return h.NumLeafNodes() == 3 })
-	leader := s.CachedInfo().Cluster.Leader
+	var leader string
+	testkit.Eventually(t, "both followers can take over", func() bool {
+		info, err := s.Info(t.Context())
+		if err != nil {
+			return false
+		}
+		c := info.Cluster
+		leader = c.Leader
+		return leader != "" && len(c.Replicas) == 2 && c.Replicas[0].Current && c.Replicas[1].Current
+	})
 	_ = paths[leader].Close()
 	paths[leader].cut()
 	testkit.Eventually(t, "another one leads", func() bool {

@@ -166,10 +166,15 @@ func TestLeafWebRefused(t *testing.T) {
 	t.Cleanup(func() { _ = silent.Close() })
 	for _, c := range []struct {
 		to   net.Addr
+		wait time.Duration // only the first failure is logged, so a server that answers must not time out
 		says string
-	}{{plain.LeafNodeAddr(), "the server does not speak WebSocket"}, {none.WebSocketAddr(), "Leafnode connection closed"}, {silent.Addr(), "i/o timeout"}} {
+	}{
+		{plain.LeafNodeAddr(), testkit.Patience, "the server does not speak WebSocket"},
+		{none.WebSocketAddr(), testkit.Patience, "Leafnode connection closed"},
+		{silent.Addr(), 50 * time.Millisecond, "i/o timeout"},
+	} {
 		o := &server.Options{ServerName: "L", LeafNodes: config.LeafNodes{Reconnect: time.Millisecond, Remotes: []*config.RemoteLeaf{
-			{URLs: []*url.URL{{Scheme: "ws", Host: c.to.String()}}, FirstInfoTimeout: 50 * time.Millisecond},
+			{URLs: []*url.URL{{Scheme: "ws", Host: c.to.String()}}, FirstInfoTimeout: c.wait},
 		}}}
 		l := testkit.StartLogging(t, o, slog.LevelDebug)
 		l.Log.Wait(t, c.says)

@@ -5,7 +5,6 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
-	"time"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
@@ -72,7 +71,7 @@ func TestPullFromAnotherAccount(t *testing.T) {
 			t.Errorf("message %d of a batch is %q", i, m.Data)
 		}
 	}
-	if end := must[*nats.Msg](t)(sub.NextMsg(time.Second)); end.Header.Get("Status") != "204" {
+	if end := must[*nats.Msg](t)(sub.NextMsg(testkit.Patience)); end.Header.Get("Status") != "204" {
 		t.Errorf("a batch ends with %v", end.Header)
 	}
 }
