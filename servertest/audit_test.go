@@ -30,21 +30,26 @@ func TestAuditOfACluster(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, s := range servers {
-		var got []string
-		for end := time.Now().Add(clusterMax); len(got) < 2 && time.Now().Before(end); { // until the servers know each other
-			got = auditOf(t, s)
-		}
-		if !slices.Equal(got, []string{"stream-unlimited: ORDERS: 0 bytes in 0 messages", "stream-single-replica: ORDERS: only on " + leaderOf(t, js)}) {
-			t.Errorf("%s has found %q", s.Name(), got)
-		}
+		awaitFindings(t, s, "", "stream-unlimited: ORDERS: 0 bytes in 0 messages", "stream-single-replica: ORDERS: only on "+leaderOf(t, js))
 	}
 	servers[2].Drain()
-	var found []string
-	for end := time.Now().Add(clusterMax); len(found) == 0 && time.Now().Before(end); { // a busy server may answer late
-		found = slices.DeleteFunc(auditOf(t, servers[0]), func(f string) bool { return !strings.HasPrefix(f, "server-") })
-	}
-	if !slices.Equal(found, []string{"server-drained: n3: 0 connections left"}) {
-		t.Errorf("after draining n3, the audit has found %q", found)
+	awaitFindings(t, servers[0], "server-", "server-drained: n3: 0 connections left")
+}
+
+// awaitFindings waits until the findings that begin with prefix are exactly those in want. A cluster that has just
+// started, or is busy, has others for a moment.
+func awaitFindings(t *testing.T, s *server.Server, prefix string, want ...string) {
+	t.Helper()
+	look := time.NewTicker(clusterLook)
+	defer look.Stop()
+	for end := time.Now().Add(clusterMax); ; <-look.C {
+		got := slices.DeleteFunc(auditOf(t, s), func(f string) bool { return !strings.HasPrefix(f, prefix) })
+		if slices.Equal(got, want) {
+			return
+		}
+		if time.Now().After(end) {
+			t.Fatalf("%s has found %q, want %q", s.Name(), got, want)
+		}
 	}
 }
 

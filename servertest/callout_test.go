@@ -97,7 +97,7 @@ func byName(t *testing.T) func(*jwt.AuthorizationRequestClaims, *jwt.UserClaims,
 			u.Pub.Allow = jwt.StringList{"joe"}
 			other = r.UserNkey
 		case "short":
-			u.Expires = time.Now().Add(2 * time.Second).Unix()
+			u.Expires = expiresSoon()
 		case "nowhere":
 			u.Audience = "NOWHERE"
 		case "another server":
@@ -130,14 +130,15 @@ func TestCallout(t *testing.T) {
 	o.Auth.Users = append(o.Auth.Users, &server.User{Name: "admin", Password: "admin", Account: "$SYS"})
 	o.Auth.Callout.Users = append(o.Auth.Callout.Users, "admin")
 	o.WebSocket = web().WebSocket
+	o.Auth.Timeout = time.Minute // a refusal must not wait for it
 	s := testkit.Start(t, o)
 	login := func(name string) nats.Option { return nats.UserInfo(name, "pw-"+name) }
 
 	began := time.Now()
-	if nc, err := nats.Connect(s.ClientURL(), login("joe")); err == nil || errors.Is(err, nats.ErrAuthorization) {
+	if nc, err := nats.Connect(s.ClientURL(), login("joe"), nats.Timeout(testkit.Patience)); err == nil || errors.Is(err, nats.ErrAuthorization) {
 		t.Errorf("without a service: %v, %v; want an error after which clients try again", nc, err)
 	}
-	if time.Since(began) > time.Second {
+	if time.Since(began) >= testkit.Patience {
 		t.Error("a refusal without a service took", time.Since(began))
 	}
 	auth := join(t, s, nats.UserInfo("auth", "auth"))
@@ -331,21 +332,21 @@ func TestSignedCalloutComes(t *testing.T) {
 func TestCustomExpires(t *testing.T) {
 	testkit.NothingLeft(t)
 	var asked atomic.Int32
-	first, second := time.Now().Add(300*time.Millisecond), time.Now().Add(600*time.Millisecond)
+	var until atomic.Pointer[time.Time]
 	o := &server.Options{}
 	o.Auth.Custom = func(_ context.Context, l *server.Login) (*server.User, error) {
-		until := first
-		if asked.Add(1) > 1 {
-			until = second
+		if asked.Add(1) <= 2 { // the login and one extension
+			end := time.Now().Add(time.Second)
+			until.Store(&end)
 		}
-		return &server.User{Name: l.User, Expires: until}, nil
+		return &server.User{Name: l.User, Expires: *until.Load()}, nil
 	}
 	s := testkit.Start(t, o)
 	told, more := farewells()
 	join(t, s, nats.UserInfo("joe", ""), more)
 	told(t, nats.ErrAuthExpired)
-	if time.Now().Before(second) || asked.Load() != 3 {
-		t.Errorf("the connection has ended %s early, and the program was asked %d times", time.Until(second), asked.Load())
+	if early := time.Until(*until.Load()); early > 0 || asked.Load() != 3 {
+		t.Errorf("the connection has ended %s early, and the program was asked %d times", early, asked.Load())
 	}
 }
 

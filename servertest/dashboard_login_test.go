@@ -7,7 +7,6 @@ import (
 	"net/http"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/chromedp/chromedp"
 	"github.com/nats-io/jwt/v2"
@@ -240,14 +239,22 @@ func TestPageChecksSubjects(t *testing.T) {
 	b.shows("window.sent", `["PUB a.b c 0\r\n","SUB a.* q 1\r\n"]`)
 }
 
+// openLogin opens the login dialog. It clicks only once, since each click opens another dialog.
+func (b *browser) openLogin() {
+	b.t.Helper()
+	b.shows("document.querySelector('dialog') === null", "true")
+	b.shows("document.querySelector('#login')?.textContent", "Log in") // the script has started, and a logout is complete
+	b.text("document.querySelector('#login').click()")
+	b.shows("document.querySelector('dialog')?.open", "true")
+	if b.t.Failed() {
+		b.t.FailNow() // typing would wait for the dialog for ever
+	}
+}
+
 // logIn fills in the login.
 func (b *browser) logIn(user, password string) {
 	b.t.Helper()
-	open := func() bool { return b.text("document.querySelector('dialog')?.open") == "true" }
-	for end := time.Now().Add(testkit.Patience); !open() && time.Now().Before(end); {
-		b.do(chromedp.Click("#login")) // does nothing before the script has started
-		testkit.Within(time.Second, open)
-	}
+	b.openLogin()
 	b.do(chromedp.SendKeys("dialog input[name=username]", user), chromedp.SendKeys("dialog input[autocomplete=current-password]", password), chromedp.Click("dialog .main"))
 }
 
@@ -274,7 +281,9 @@ func TestSeedStaysInTheBrowser(t *testing.T) {
 		t.Fatal(err)
 	}
 	s := servertest.Run(t, &server.Options{HTTPPort: -1, Auth: server.Auth{Users: []*server.User{{Nkey: public}}}})
-	b.do(chromedp.Navigate("http://"+s.MonitorAddr().String()+"/ui/"), chromedp.Click("#login"), chromedp.SetValue("dialog select", "key"))
+	b.do(chromedp.Navigate("http://" + s.MonitorAddr().String() + "/ui/"))
+	b.openLogin()
+	b.do(chromedp.SetValue("dialog select", "key"))
 	b.text("document.querySelector('dialog select').dispatchEvent(new Event('change'))")
 	b.looks("login")
 	b.do(chromedp.SendKeys("dialog input[placeholder='SU…']", "SUnonsense"), chromedp.Click("dialog .main"))

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/chromedp/cdproto/emulation"
 	"github.com/chromedp/cdproto/runtime"
@@ -205,15 +206,27 @@ func TestDashboard(t *testing.T) {
 	b.shows(`[...document.querySelectorAll('.inner tbody tr > *')].slice(0, 3).map((cell) => cell.textContent)`, "bills,7,3")
 	b.looks("streams")
 
+	// Findings such as a busy processor come and go, and the page only checks once a minute by itself.
+	b.do(chromedp.Navigate(base + "/ui/#audit"))
 	var places []string
-	for _, f := range read(t, servers[0], "/auditz").Findings {
-		places = append(places, f.Places...)
+	shown := ""
+	same := func() bool {
+		shown = b.text(`[...document.querySelectorAll('.finding li')].map((place) => place.textContent)`)
+		return shown == strings.Join(places, ",")
+	}
+	if !testkit.Within(testkit.Patience, func() bool {
+		places = nil
+		for _, f := range read(t, servers[0], "/auditz").Findings {
+			places = append(places, f.Places...)
+		}
+		b.press("Check again")
+		return testkit.Within(2*time.Second, same)
+	}) {
+		t.Errorf("the audit page shows %q, want %q", shown, places)
 	}
 	if len(places) == 0 {
 		t.Error("the audit does not mind a stream without a limit")
 	}
-	b.do(chromedp.Navigate(base + "/ui/#audit"))
-	b.shows(`[...document.querySelectorAll('.finding li')].map((place) => place.textContent)`, strings.Join(places, ","))
 	b.looks("audit")
 
 	b.shows("document.title", "Audit · Dunlin")

@@ -44,6 +44,7 @@ func TestMQTTCluster(t *testing.T) {
 	old.Closed()
 	publish("two")
 	got("two")
+	sub.Sync() // otherwise the next connection could take over before the acknowledgement is read
 	sub.Close()
 	publish("three")
 	sub = lasting(t, n[1], "sub", 1)
@@ -82,7 +83,7 @@ func TestMQTTClusterLosesALeader(t *testing.T) {
 			if p.Acked(0x40, 0, 1) {
 				break
 			}
-			p = lasting(t, there, "pub", 1) // it publishes again what was not acknowledged
+			p = resume(t, there, "pub") // it publishes again what was not acknowledged
 		}
 	}
 	<-gone
@@ -95,6 +96,25 @@ func TestMQTTClusterLosesALeader(t *testing.T) {
 			t.Fatalf("got message %d, expected %d", payload, next)
 		}
 	}
+}
+
+// resume connects to an existing session. The server is unavailable while the stream of sessions has no leader.
+func resume(t *testing.T, s *testkit.Server, id string) (m *testkit.MQTT) {
+	t.Helper()
+	testkit.Eventually(t, "the session of "+id+" is available", func() bool {
+		m = testkit.OpenMQTT(t, s.MQTTAddr())
+		m.Send(0x10, "MQTT", 4, 0, 0, 0, id)
+		got := string(m.Read())
+		if got == string(testkit.Packet(0x20, 0, 3)) {
+			m.Close()
+			return false
+		}
+		if got != string(testkit.Packet(0x20, 1, 0)) {
+			t.Fatalf("the answer to CONNECT is % x", got)
+		}
+		return true
+	})
+	return m
 }
 
 // TestMQTTLameDuck: an MQTT 5 client learns which server it can go to.

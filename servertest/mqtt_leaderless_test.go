@@ -25,7 +25,8 @@ func TestMQTTWithoutLeader(t *testing.T) {
 	s := &testkit.Server{Server: n[0]}
 	retain(t, s, 1, 2)
 	var away *testkit.MQTT
-	for _, id := range []string{"old", "older", "away"} {
+	ids := []string{"old", "older", "away"}
+	for _, id := range ids {
 		away = lasting(t, s, id, 0)
 		away.Send(0x82, 0, 1, "q", 1)
 		away.Want(0x90, 0, 1, 1)
@@ -34,10 +35,11 @@ func TestMQTTWithoutLeader(t *testing.T) {
 	nc := join(t, s)
 	js := must[jetstream.JetStream](t)(jetstream.New(nc))
 	sessions := must[jetstream.Stream](t)(js.Stream(t.Context(), "$MQTT_sess"))
-	testkit.Eventually(t, "the session is stored", func() bool {
-		m, err := sessions.GetLastMsgForSubject(t.Context(), "$MQTT.sess.*")
-		return err == nil && strings.Contains(string(m.Data), `"client":"away"`) && strings.Contains(string(m.Data), `"away":true`)
-	})
+	for _, id := range ids {
+		testkit.Eventually(t, "the session of "+id+" is stored", func() bool {
+			return strings.Contains(storedSession(t, sessions, id), `"away":true`)
+		})
+	}
 	slow := testkit.OpenMQTT(t, s.MQTTAddr())
 	slow.Send(0x10, "MQTT", 5, 2, 0, 0, 3, 0x21, 0, 1, "slow") // takes one message at a time
 	if got := slow.Read(); got[0] != 0x20 || got[3] != 0 {

@@ -145,10 +145,10 @@ func TestMQTTSharedGivenUp(t *testing.T) {
 			nc := must[*nats.Conn](t)(nats.Connect(s.ClientURL(), nats.UserInfo("u", "p")))
 			defer nc.Close()
 			js := must[jetstream.JetStream](t)(jetstream.New(nc))
+			sessions := must[jetstream.Stream](t)(js.Stream(t.Context(), "$MQTT_sess"))
 			testkit.Eventually(t, "the session is stored without the large message", func() bool {
-				sessions := must[jetstream.Stream](t)(js.Stream(t.Context(), "$MQTT_sess"))
-				m, err := sessions.GetLastMsgForSubject(t.Context(), "$MQTT.sess.*")
-				return err == nil && strings.Contains(string(m.Data), `"client":"a"`) && !strings.Contains(string(m.Data), `"own"`)
+				record := storedSession(t, sessions, "a")
+				return record != "" && !strings.Contains(record, `"own"`)
 			})
 		})
 	}

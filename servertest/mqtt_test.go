@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
 
 	"dunlin/internal/testkit"
 	"dunlin/server"
@@ -59,6 +60,30 @@ func lasting(t *testing.T, s *testkit.Server, id string, present int) *testkit.M
 	return m
 }
 
+// hangUp ends a connection without DISCONNECT, and waits until the server has noticed. Until then, the server would
+// count new messages as sent.
+func hangUp(t *testing.T, m *testkit.MQTT) {
+	t.Helper()
+	if err := m.Conn.(*net.TCPConn).CloseWrite(); err != nil {
+		t.Fatal(err)
+	}
+	m.Closed()
+}
+
+// storedSession returns the stored record of a client's session, or "" if there is none. The last message of the
+// stream may belong to any client, because connections store their sessions independently.
+func storedSession(t *testing.T, sessions jetstream.Stream, client string) string {
+	t.Helper()
+	info := must[*jetstream.StreamInfo](t)(sessions.Info(t.Context(), jetstream.WithSubjectFilter("$MQTT.sess.*")))
+	for subject := range info.State.Subjects {
+		m, err := sessions.GetLastMsgForSubject(t.Context(), subject)
+		if err == nil && strings.Contains(string(m.Data), `"client":"`+client+`"`) {
+			return string(m.Data)
+		}
+	}
+	return ""
+}
+
 func TestMQTTQoS1(t *testing.T) {
 	s := startMQTT(t, nil)
 	n := testkit.Join(t, s.Address(), "")
@@ -83,7 +108,7 @@ func TestMQTTQoS1(t *testing.T) {
 	sub.Want(0x30, "q/x", []byte("nats"))
 
 	// It is not acknowledged, and comes again with the same id; what came meanwhile follows.
-	sub.Close()
+	hangUp(t, sub)
 	for i := range 3 {
 		p.Send(0x32, "q/x", 0, 10+i, []byte{byte('a' + i)})
 		p.Want(0x40, 0, 10+i)

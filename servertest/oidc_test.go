@@ -98,7 +98,7 @@ func TestTokensOfIssuers(t *testing.T) {
 func TestTokenExpiry(t *testing.T) {
 	i, s, _ := singleSignOn(t)
 	ended, told := farewells()
-	join(t, s, nats.Token(i.Token(map[string]any{"sub": "ann", "not": "x", "team": "RED", "exp": time.Now().Add(2 * time.Second).Unix()})), told)
+	join(t, s, nats.Token(i.Token(map[string]any{"sub": "ann", "not": "x", "team": "RED", "exp": expiresSoon()})), told)
 	ended(t, nats.ErrAuthExpired)
 }
 

@@ -122,7 +122,7 @@ func TestExpiry(t *testing.T) {
 	testkit.NothingLeft(t)
 	op := testkit.NewOperator(t, nil)
 	a, b := op.Account("A"), op.Account("B")
-	soon := time.Now().Add(2 * time.Second).Unix()
+	soon := expiresSoon()
 	b.Claims.Expires = soon
 	s := operatorMode(t, op, a, b)
 	user, told1 := farewells()

@@ -155,7 +155,7 @@ func farewells() (func(*testing.T, error), nats.Option) {
 			if !errors.Is(err, want) {
 				t.Errorf("the client gets %v, want %v", err, want)
 			}
-		case <-time.After(5 * time.Second):
+		case <-time.After(testkit.Patience):
 			t.Errorf("the client is not told %v", want)
 		}
 	}, nats.ErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) { errs <- err })
@@ -323,10 +323,16 @@ func TestOldDeletion(t *testing.T) {
 	has := func(id, text string) func() bool {
 		return func() bool { got, err := os.ReadFile(file(id)); return err == nil && string(got) == text }
 	}
+	pushes := 0
+	push := func(id, text string) { // the response comes from whichever server is faster
+		t.Helper()
+		ask(t, admin, "$SYS.REQ.CLAIMS.UPDATE", text, "jwt updated")
+		pushes++
+		testkit.Eventually(t, "the account on both servers", func() bool { return first.Log.Count("jwt updated") >= pushes && has(id, text)() })
+	}
 	oldA, oldB := a.JWT(), b.JWT()
 	for id, text := range map[string]string{a.ID: oldA, b.ID: oldB} {
-		ask(t, admin, "$SYS.REQ.CLAIMS.UPDATE", text, "jwt updated")
-		testkit.Eventually(t, "the account on the second server", has(id, text))
+		push(id, text)
 	}
 	c := jwt.NewGenericClaims(op.ID)
 	c.Data["accounts"] = []any{a.ID, b.ID}
@@ -341,8 +347,7 @@ func TestOldDeletion(t *testing.T) {
 		return err == nil && got.IssuedAt > c.IssuedAt
 	})
 	for id, text := range map[string]string{a.ID: newA, b.ID: oldB} {
-		ask(t, admin, "$SYS.REQ.CLAIMS.UPDATE", text, "jwt updated")
-		testkit.Eventually(t, "the account back on the second server", has(id, text))
+		push(id, text)
 	}
 
 	// The second server gets the state of one that was down all the time.

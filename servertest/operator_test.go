@@ -29,10 +29,18 @@ func operatorOptions(op *testkit.Operator, accounts ...*testkit.Tenant) *server.
 	return o
 }
 
+// expiresSoon returns an expiry time for a JWT. It is rounded down to whole seconds, and leaves at least two to log in.
+func expiresSoon() int64 { return time.Now().Add(3 * time.Second).Unix() }
+
+// tryJoin connects to s only, and does not reconnect.
+func tryJoin(s *testkit.Server, more ...nats.Option) (*nats.Conn, error) {
+	return nats.Connect(s.ClientURL(), append(more, nats.NoReconnect(), nats.IgnoreDiscoveredServers(), nats.Timeout(testkit.Patience))...)
+}
+
 // join connects or fails the test.
 func join(t *testing.T, s *testkit.Server, more ...nats.Option) *nats.Conn {
 	t.Helper()
-	nc, err := nats.Connect(s.ClientURL(), append(more, nats.NoReconnect(), nats.IgnoreDiscoveredServers())...)
+	nc, err := tryJoin(s, more...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -43,7 +51,7 @@ func join(t *testing.T, s *testkit.Server, more ...nats.Option) *nats.Conn {
 // refused tries to connect and expects an authorization violation.
 func refused(t *testing.T, s *testkit.Server, why string, more ...nats.Option) {
 	t.Helper()
-	nc, err := nats.Connect(s.ClientURL(), append(more, nats.NoReconnect(), nats.IgnoreDiscoveredServers())...)
+	nc, err := tryJoin(s, more...)
 	if err == nil {
 		nc.Close()
 	}
@@ -203,6 +211,7 @@ func TestStrangeJWTs(t *testing.T) {
 	a := op.Account("A")
 	o := operatorOptions(op, a)
 	o.MaxControlLine = 4 << 20
+	o.Auth.Timeout = testkit.Patience // parsing two megabytes is slow with the race detector
 	s := testkit.Start(t, o)
 	u := a.User("ann", func(c *jwt.UserClaims) { c.BearerToken = true })
 	parts := strings.Split(u.JWT, ".")

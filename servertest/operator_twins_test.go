@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/nats-io/jwt/v2"
+	"github.com/nats-io/nats.go"
 
 	"dunlin/internal/testkit"
 	"dunlin/server"
@@ -70,10 +71,20 @@ func TestPushedInOneSecond(t *testing.T) {
 		return here == nil && there == nil
 	})
 	texts := twins(t, a, 3)
-	for i, s := range servers {
+	var admins []*nats.Conn
+	for _, s := range servers {
 		admin := join(t, s, sys.User("admin", nil).Option())
 		ask(t, admin, push, texts[0], "jwt updated")
-		ask(t, admin, push, texts[1+i], "jwt updated")
+		admins = append(admins, admin)
+	}
+	// Both at once: a server compares its JWT with the others a second after the push.
+	for i, admin := range admins {
+		if err := admin.Publish(push, []byte(texts[1+i])); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, s := range servers {
+		testkit.Eventually(t, "the second push", func() bool { return s.Log.Count("jwt updated", a.ID) >= 2 })
 	}
 	testkit.Eventually(t, "both servers have the same JWT", func() bool {
 		var have [2]string
@@ -129,6 +140,10 @@ func TestReturnWithOtherJWT(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(options[1].Operator.Resolver.Dir, c.Subject+".jwt"), []byte(there), 0o600); err != nil {
 		t.Fatal(err)
 	}
+	// For a second after the push, the first server would treat the other JWT as a simultaneous push. A restart ends
+	// that period.
+	servers[0].Shutdown()
+	options[1].Cluster.Routes = []*url.URL{{Scheme: "nats", Host: testkit.Start(t, options[0]).ClusterAddr().String()}}
 	testkit.Start(t, options[1])
 	testkit.Eventually(t, "the servers have compared their accounts", func() bool {
 		_, err := os.Stat(filepath.Join(options[0].Operator.Resolver.Dir, c.Subject+".jwt"))

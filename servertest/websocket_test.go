@@ -186,9 +186,7 @@ func TestWebSocketPacked(t *testing.T) {
 	message := append(fmt.Appendf(nil, "PUB a %d\r\n", len(text)), text...)
 	const offer = "Sec-WebSocket-Extensions: permessage-deflate\r\n"
 	early := testkit.Browse(t, s, offer)
-	if _, err := early.Write(message); err != nil {
-		t.Fatal(err)
-	}
+	_, _ = early.Write(message) // the server may close the connection before all of it is written
 	if _, code, text := early.End(); code != 1009 {
 		t.Errorf("before the login it closes with %d %q", code, text)
 	}
@@ -203,11 +201,12 @@ func TestWebSocketPacked(t *testing.T) {
 // TestWebSocketRequests: requests that are refused before there is a client.
 func TestWebSocketRequests(t *testing.T) {
 	testkit.NothingLeft(t)
-	s := testkit.Start(t, web(func(w *server.WebSocket) { w.HandshakeTimeout = 300 * time.Millisecond }))
-	if _, answer := testkit.AskWebSocket(t, s, "/", "X: "+strings.Repeat("x", 32<<10)+"\r\n"); answer.StatusCode != http.StatusRequestHeaderFieldsTooLarge {
+	patient := testkit.Start(t, web(func(w *server.WebSocket) { w.HandshakeTimeout = testkit.Patience }))
+	impatient := testkit.Start(t, web(func(w *server.WebSocket) { w.HandshakeTimeout = 300 * time.Millisecond }))
+	if _, answer := testkit.AskWebSocket(t, patient, "/", "X: "+strings.Repeat("x", 32<<10)+"\r\n"); answer.StatusCode != http.StatusRequestHeaderFieldsTooLarge {
 		t.Errorf("an endless header is answered with %s", answer.Status)
 	}
-	for _, text := range []string{"", "GET / HTTP/1.1\r\nHost: h\r\n", "PING\r\n\r\n"} {
+	for text, s := range map[string]*testkit.Server{"": impatient, "GET / HTTP/1.1\r\nHost: h\r\n": impatient, "PING\r\n\r\n": patient} {
 		nc, err := net.Dial("tcp", s.WebSocketAddr().String())
 		if err != nil {
 			t.Fatal(err)
@@ -221,7 +220,7 @@ func TestWebSocketRequests(t *testing.T) {
 		}
 		_ = nc.Close()
 	}
-	if n := s.NumClients(); n != 0 {
+	if n := patient.NumClients() + impatient.NumClients(); n != 0 {
 		t.Errorf("there are %d clients", n)
 	}
 }
