@@ -262,13 +262,29 @@ func (c *client) hears(text string) bool {
 	}
 }
 
+// awaitDemo waits for a second in which the demo on a node has sent 1,000 messages and received 2,000, give or take 50,
+// and returns that line. Rates just below 1,000 are not rounded to 1.0k.
+func (r *running) awaitDemo(node string) (line string) {
+	r.t.Helper()
+	figures := regexp.MustCompile(node + ` in +(9[5-9]\d |1\.0k) out +2\.0k`)
+	r.until("the expected rates on "+node, func() bool {
+		log := r.log()
+		at := slices.IndexFunc(log, figures.MatchString)
+		if at >= 0 {
+			line = log[at]
+		}
+		return at >= 0
+	})
+	return line
+}
+
 func TestDevWithClusters(t *testing.T) {
 	r, nodes := startDev(t, "--clusters", "2", "--nodes", "1")
 	if len(nodes) != 2 || nodes[0].name != "a1" || nodes[1].name != "b1" {
 		t.Fatalf("the nodes are %v", nodes)
 	}
 	// Each subscriber of the demo receives the messages of both publishers.
-	r.await("a1 in   1.0k out   2.0k")
+	r.awaitDemo("a1")
 }
 
 func TestDevWithLeafNode(t *testing.T) {
@@ -276,7 +292,9 @@ func TestDevWithLeafNode(t *testing.T) {
 	if len(nodes) != 2 || nodes[0].name != "core" || nodes[1].name != "edge" {
 		t.Fatalf("the nodes are %v", nodes)
 	}
-	r.await("core in   1.0k out   2.0k | edge")
+	if line := r.awaitDemo("core"); !strings.Contains(line, " | edge in ") {
+		t.Errorf("no figures of the leaf node in %q", line)
+	}
 	if v := nodes[0].varz(t); v.Leafs != 1 {
 		t.Errorf("the hub has %d leaf nodes", v.Leafs)
 	}

@@ -2,6 +2,7 @@ package main
 
 import (
 	"errors"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -12,6 +13,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"dunlin/internal/testkit"
 )
 
 // childrenOf returns the processes that a program has started.
@@ -34,6 +37,48 @@ func childrenOf(t *testing.T, pid int) (pids []int) {
 	return pids
 }
 
+// newNode waits until the program runs a node that is not among the processes in before, and returns its process.
+func newNode(t *testing.T, parent int, before []int) (node int) {
+	t.Helper()
+	testkit.Eventually(t, "a new node", func() bool {
+		for _, node = range childrenOf(t, parent) {
+			args, _ := os.ReadFile("/proc/" + strconv.Itoa(node) + "/cmdline") // the process may have ended
+			if !slices.Contains(before, node) && strings.Contains(string(args), devProcessWord) {
+				return true
+			}
+		}
+		return false
+	})
+	return node
+}
+
+// freezeAtStart restarts n2, freezes it before it is ready, and returns its process. If n2 already listens when the
+// signal arrives, it is too late, and n2 is restarted again.
+func freezeAtStart(k *keyboard, parent int) (node int) {
+	t := k.t
+	t.Helper()
+	testkit.Eventually(t, "n2 is frozen before it is ready", func() bool {
+		address := k.until(`n2 +running .* nats://(\S+?)\x1b`)[0]
+		k.types("stop n2")
+		k.until(`n2 +stopped`)
+		before := childrenOf(t, parent)
+		k.types("restart n2")
+		node = newNode(t, parent, before)
+		if err := syscall.Kill(node, syscall.SIGSTOP); err != nil {
+			t.Fatal(err)
+		}
+		conn, err := net.Dial("tcp", address)
+		if err != nil {
+			return true
+		}
+		if err := errors.Join(conn.Close(), syscall.Kill(node, syscall.SIGCONT)); err != nil {
+			t.Fatal(err)
+		}
+		return false
+	})
+	return node
+}
+
 // TestDevEndsWithASecondCtrlC: the first one waits for the current command, here the restart of a frozen server.
 func TestDevEndsWithASecondCtrlC(t *testing.T) {
 	screen, tty := openTerminal(t)
@@ -46,21 +91,7 @@ func TestDevEndsWithASecondCtrlC(t *testing.T) {
 	}
 	tty.Close()
 	k := &keyboard{t: t, screen: screen}
-	k.until(`n2 +running`)
-	k.types("stop n2")
-	k.until(`n2 +stopped`)
-	before, hangs := childrenOf(t, cmd.Process.Pid), 0
-	k.types("restart n2")
-	for hangs == 0 && t.Context().Err() == nil {
-		for _, pid := range childrenOf(t, cmd.Process.Pid) {
-			if !slices.Contains(before, pid) {
-				hangs = pid
-			}
-		}
-	}
-	if err := syscall.Kill(hangs, syscall.SIGSTOP); err != nil {
-		t.Fatal(err)
-	}
+	hangs := freezeAtStart(k, cmd.Process.Pid)
 	var servers []unix.PollFd
 	for _, pid := range childrenOf(t, cmd.Process.Pid) {
 		fd, err := unix.PidfdOpen(pid, 0)
