@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"io"
 	"net/http"
 	"os"
 	"os/exec"
@@ -113,6 +114,9 @@ func TestBrowser(t *testing.T) {
 	s := serve(t, config)
 	browser := exec.Command(chromium, "--headless=new", "--no-sandbox", "--disable-gpu", "--no-first-run", "--remote-debugging-port=0",
 		"--user-data-dir="+t.TempDir(), "file://"+page+"#"+web)
+	// The browser's child processes outlive it briefly and write to its folder. They inherit this pipe, so Wait returns
+	// when they have ended, before the folder is removed.
+	browser.Stderr, browser.WaitDelay = io.Discard, soon
 	if err := browser.Start(); err != nil {
 		t.Fatal(err)
 	}

@@ -184,18 +184,15 @@ func TestKubernetesServers(t *testing.T) {
 		}
 	}
 
-	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
-	defer cancel()
 	url := func(p *kubernetesPod) string { return fmt.Sprintf("nats://127.0.0.1:%d", p.client) }
 	nc, err := nats.Connect(url(&pods[0])+","+url(&pods[1]), nats.UserInfo("app", "5e7"), nats.DontRandomize(), nats.ReconnectWait(10*time.Millisecond))
 	must(t, err)
 	defer nc.Close()
 	js, err := jetstream.New(nc)
 	must(t, err)
-	eventually(t, "a stream on three servers", func() bool { // which have to agree on a leader first
-		_, err = js.CreateStream(ctx, jetstream.StreamConfig{Name: "ORDERS", Subjects: []string{"orders.*"}, Replicas: 3})
-		return err == nil
-	})
+	createOrders(t, js)
+	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	defer cancel()
 
 	// A pod is deleted: preStop, then TERM. The client moves to another server, and the server ends by itself.
 	hook := slices.Clone(m.server.Lifecycle.PreStop.Exec.Command)
@@ -209,6 +206,8 @@ func TestKubernetesServers(t *testing.T) {
 		t.Fatalf("preStop: %v\n%s", err, out)
 	}
 	must(t, pods[0].Signal(syscall.SIGTERM))
+	// The hook returns as soon as it has sent the signal.
+	eventually(t, "lame duck mode", func() bool { return strings.Contains(pods[0].Log(), "Entering lame duck mode") })
 	if probe(&pods[0], m.server.ReadinessProbe) {
 		t.Error("a server in lame duck mode is ready for clients")
 	}
@@ -219,6 +218,22 @@ func TestKubernetesServers(t *testing.T) {
 	}
 	_, err = js.Publish(ctx, "orders.new", []byte("tea"), jetstream.WithRetryAttempts(20))
 	must(t, err)
+}
+
+// createOrders creates a stream on three servers that have just started. Until they have elected a leader, a request may
+// get no response, so each one has its own deadline.
+func createOrders(t *testing.T, js jetstream.JetStream) (stream jetstream.Stream) {
+	t.Helper()
+	waitLong(t, "a stream on three servers", func() bool {
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+		defer cancel()
+		var err error
+		if stream, err = js.CreateStream(ctx, jetstream.StreamConfig{Name: "ORDERS", Subjects: []string{"orders.*"}, Replicas: 3}); err != nil {
+			t.Logf("create the stream: %v", err)
+		}
+		return err == nil
+	})
+	return stream
 }
 
 type kubernetesPod struct {

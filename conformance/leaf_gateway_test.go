@@ -31,14 +31,12 @@ func TestLeafAnswersOtherClusters(t *testing.T) {
 		_, err = service.QueueSubscribe("service", "group", func(m *nats.Msg) { _ = m.Respond(m.Data) })
 		must(t, err)
 		within(t, formed, "the service is known", func() bool { _, err := far.Request("service", nil, 200*time.Millisecond); return err == nil })
-		lost := 0
 		for i := range 200 {
-			if m, err := far.Request("service", fmt.Append(nil, i), time.Second); err != nil || string(m.Data) != fmt.Sprint(i) {
-				lost++
+			m, err := far.Request("service", fmt.Append(nil, i), soon)
+			if err != nil {
+				t.Fatalf("request %d: %v", i, err)
 			}
-		}
-		if lost > 0 {
-			t.Errorf("%d of 200 requests were not answered", lost)
+			got(t, "response", string(m.Data), fmt.Sprint(i))
 		}
 	})
 }

@@ -7,6 +7,7 @@ import (
 	"net"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
 )
@@ -125,7 +126,8 @@ func TestLeafCopies(t *testing.T) {
 			for _, name := range []string{"MIRROR", "SOURCED"} {
 				s, err := streams[domain].Stream(t.Context(), name)
 				must(t, err)
-				within(t, 2*formed, fmt.Sprintf("%s of %s has all messages of %s", name, domain, other), func() bool {
+				// If nats-server's request for a consumer is lost in a cut, it sends the next one after 40 seconds.
+				within(t, 40*time.Second+formed, fmt.Sprintf("%s of %s has all messages of %s", name, domain, other), func() bool {
 					info, err := s.Info(t.Context())
 					return err == nil && info.State.Msgs >= uint64(*cuts*each)
 				})

@@ -29,7 +29,7 @@ func TestMain(m *testing.M) {
 	}
 	// On a new machine, the other programs must first be compiled, which takes minutes. If that happened during a test,
 	// the server would seem not to respond. If a program cannot be built, the tests that need it fail.
-	for _, get := range []func() (target.Binary, error){binary, reference, lastRelease, lastStreams, cli} {
+	for _, get := range []func() (target.Binary, error){binary, reference, lastRelease, lastStreams, cli, nscBinary} {
 		_, _ = get()
 	}
 	status := m.Run()

@@ -1,6 +1,7 @@
 package conformance
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -85,7 +86,9 @@ func (f *traffic) publish(t *testing.T, least int) {
 		_, err := f.sides[side].Publish(t.Context(), f.name+".x", []byte(text), opts...)
 		if side == 0 && errors.Is(err, jetstream.ErrNoStreamResponse) {
 			side, opts[1] = 1, jetstream.WithRetryAttempts(100)
-			_, err = f.sides[side].Publish(t.Context(), f.name+".x", []byte(text), opts...)
+			ctx, cancel := context.WithTimeout(t.Context(), formed) // without a deadline, the client stops retrying after 5 seconds
+			_, err = f.sides[side].Publish(ctx, f.name+".x", []byte(text), opts...)
+			cancel()
 		}
 		if err != nil {
 			t.Errorf("%s: %v", text, err)
@@ -99,6 +102,12 @@ func (f *traffic) publish(t *testing.T, least int) {
 // work acknowledges messages until there are no more.
 func (f *traffic) work(t *testing.T) {
 	for side := 0; ; {
+		finished := false // read first: the consumer's info is only final if publishing had ended before it
+		select {
+		case <-f.finished:
+			finished = true
+		default:
+		}
 		c, err := f.sides[side].Consumer(t.Context(), f.name, "workers")
 		if err != nil {
 			t.Errorf("%s: %v", f.name, err)
@@ -127,12 +136,8 @@ func (f *traffic) work(t *testing.T) {
 			}
 			continue
 		}
-		select {
-		case <-f.finished:
-			if c.CachedInfo().NumPending == 0 {
-				return
-			}
-		default:
+		if finished && c.CachedInfo().NumPending == 0 {
+			return
 		}
 	}
 }

@@ -50,6 +50,12 @@ func (n *nsc) run(args ...string) string {
 	return string(out)
 }
 
+// push runs nsc push. The tool only counts responses that arrive in time, and a busy machine can miss the default second.
+func (n *nsc) push(args ...string) string {
+	n.t.Helper()
+	return n.run(append([]string{"push", "--timeout=3"}, args...)...)
+}
+
 func (n *nsc) creds(account, user string) string {
 	return filepath.Join(n.home, "keys", "creds", "OP", account, user+".creds")
 }
@@ -74,14 +80,14 @@ func TestNSC(t *testing.T) {
 		n.run("edit", "operator", url, "--service-url="+c.nodes[0].url())
 		n.run("add", "account", "B")
 		n.run("add", "user", "--account=B", "bob")
-		says(t, n.run("push", "--account=B"), "pushed to a total of 3 nats-server")
+		says(t, n.push("--account=B"), "pushed to a total of 3 nats-server")
 		bob := nats.UserCredentials(n.creds("B", "bob"))
 		gone := make(chan error, len(c.nodes))
 		for i := range c.nodes {
 			c.dial(i, bob, nats.ErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) { gone <- err }))
 		}
 		n.run("revocations", "add-user", "--account=B", "--name=bob")
-		says(t, n.run("push", "--account=B"), "jwt updated")
+		says(t, n.push("--account=B"), "jwt updated")
 		for range c.nodes {
 			if err := receive(t, gone, "the end of a revoked client"); err != nats.ErrAuthRevoked {
 				t.Errorf("a revoked client gets %v", err)
@@ -89,13 +95,13 @@ func TestNSC(t *testing.T) {
 		}
 
 		says(t, n.run("pull", "-A"), `stored account "B"`)
-		says(t, n.run("push", "-A", "--diff"), "named B exists")
+		says(t, n.push("-A", "--diff"), "named B exists")
 		n.run("delete", "account", "B", "--force")
-		says(t, n.run("push", "-A", "--prune"), "only exists in server", "pruned nats-server N2: deleted")
+		says(t, n.push("-A", "--prune"), "only exists in server", "pruned nats-server N2: deleted")
 
 		n.run("add", "account", "C")
 		n.run("add", "user", "--account=C", "eve")
-		says(t, n.run("push", "--account=C"), "pushed to a total of 3 nats-server")
+		says(t, n.push("--account=C"), "pushed to a total of 3 nats-server")
 		letsIn := func(what string, s *served) {
 			t.Helper()
 			eventually(t, what, func() bool {

@@ -153,6 +153,25 @@ func (p *prometheus) has(what, expr string) []series {
 	return found
 }
 
+// settles waits until the expression has one series for each of the instances, and no others. A scrape that takes longer
+// than the short interval of these tests fails, and then an alert is pending until the next one.
+func (p *prometheus) settles(what, expr string, instances ...string) {
+	p.t.Helper()
+	var found []series
+	settled := false
+	defer func() {
+		if !settled {
+			p.t.Logf("%s: %v", expr, found)
+		}
+	}()
+	waitLong(p.t, what, func() bool {
+		var err error
+		found, err = p.query(expr)
+		settled = err == nil && slices.EqualFunc(found, instances, func(s series, instance string) bool { return s.Metric["instance"] == instance })
+		return settled
+	})
+}
+
 // TestGrafanaSchema decodes the dashboard with Grafana's own types. Unknown and missing fields are errors.
 func TestGrafanaSchema(t *testing.T) {
 	t.Parallel()
@@ -210,15 +229,9 @@ func TestGrafanaBoard(t *testing.T) {
 			}
 		}
 	}
-	alerts, err := p.query("ALERTS")
-	if must(t, err); len(alerts) > 0 {
-		t.Errorf("alerts of healthy servers: %v", alerts)
-	}
+	p.settles("healthy servers have no alerts", "ALERTS")
 	pods[2].Stop()
-	down := p.has("the alert", `ALERTS{alertname="DunlinServerDown"}`)
-	if len(down) != 1 || down[0].Metric["instance"] != targets[2] {
-		t.Errorf("%s is down, and the alerts are %v", targets[2], down)
-	}
+	p.settles("only the stopped server is down", `ALERTS{alertname="DunlinServerDown"}`, targets[2])
 	p.has("the alert", `ALERTS{alertname="DunlinServerLostOthers"}`)
 }
 
@@ -236,13 +249,9 @@ func makeTraffic(t *testing.T, pods []kubernetesPod) {
 	nc := connect()
 	js, err := jetstream.New(nc)
 	must(t, err)
+	stream := createOrders(t, js)
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 	defer cancel()
-	var stream jetstream.Stream
-	waitLong(t, "a stream on three servers", func() bool { // they must elect a leader first
-		stream, err = js.CreateStream(ctx, jetstream.StreamConfig{Name: "ORDERS", Subjects: []string{"orders.*"}, Replicas: 3})
-		return err == nil
-	})
 	consumer, err := stream.CreateConsumer(ctx, jetstream.ConsumerConfig{Durable: "billing", AckPolicy: jetstream.AckExplicitPolicy})
 	must(t, err)
 	for range 10 {

@@ -69,8 +69,9 @@ func TestStreamsMoveInCluster(t *testing.T) {
 		t.Skip("it is about streams of Dunlin")
 	}
 	c := beside(t, "nnnddd")
-	streamsAt(t, c, 0)
+	placesThree(t, streamsAt(t, c, 0))
 	moved := inDomain(t, c, 3, "new")
+	placesThree(t, moved)
 	j := newJobs(t, c.nodes[0], 1)
 	var publishers, workers sync.WaitGroup
 	moving, move := context.WithCancel(j.ctx)
@@ -118,8 +119,7 @@ func TestStreamsMoveInCluster(t *testing.T) {
 		workers.Go(j.work)
 	}
 	j.goOn()
-	j.published.Store(true)
-	within(t, formed, "every job is done", j.done)
+	j.finish(formed)
 	j.stop()
 	publishers.Wait()
 	workers.Wait()

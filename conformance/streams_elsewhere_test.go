@@ -45,7 +45,7 @@ func TestStreamsOfOtherServersByDomain(t *testing.T) {
 	}
 	over(t, kinds, func(t *testing.T, kinds composition) {
 		c := serveCluster(t, kinds, setup{node: streamsAndSystem, seedAll: true, user: "a:a"})
-		streamsAt(t, c, 3)
+		placesThree(t, streamsAt(t, c, 3))
 		js, err := jetstream.NewWithDomain(c.dial(3), "hub")
 		must(t, err)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -146,10 +146,16 @@ func streamsAt(t *testing.T, c *cluster, node int) jetstream.JetStream {
 // placesThree waits until a stream can have three replicas. The first leader may not know all servers yet.
 func placesThree(t *testing.T, js jetstream.JetStream) {
 	t.Helper()
-	within(t, formed, "a stream has three replicas", func() bool {
+	places(t, js, 3, nil)
+}
+
+// places waits until a stream with this number of replicas and this placement can be created.
+func places(t *testing.T, js jetstream.JetStream, replicas int, where *jetstream.Placement) {
+	t.Helper()
+	within(t, formed, fmt.Sprintf("a stream has %d replicas", replicas), func() bool {
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
-		_, err := js.CreateOrUpdateStream(ctx, jetstream.StreamConfig{Name: "READY", Subjects: []string{"ready"}, Replicas: 3})
+		_, err := js.CreateOrUpdateStream(ctx, jetstream.StreamConfig{Name: "READY", Subjects: []string{"ready"}, Replicas: replicas, Placement: where})
 		return err == nil && js.DeleteStream(ctx, "READY") == nil
 	})
 }
@@ -216,7 +222,11 @@ func usesStream(t *testing.T, ctx context.Context, js jetstream.JetStream, confi
 	within(t, formed, "the streams' servers are known here", func() bool { // the subjects of their API arrive one by one
 		stream, err = js.CreateStream(ctx, config)
 		var refused *jetstream.APIError
-		return !errors.Is(err, nats.ErrNoResponders) && (!errors.As(err, &refused) || refused.ErrorCode != 10008) // no leader yet
+		if errors.As(err, &refused) {
+			const noLeader, noPeers = 10008, 10005 // the first leader may not know all servers yet
+			return refused.ErrorCode != noLeader && refused.ErrorCode != noPeers
+		}
+		return !errors.Is(err, nats.ErrNoResponders)
 	})
 	must(t, err)
 	subject := config.Subjects[0][:3] + "x"

@@ -18,6 +18,7 @@ func TestCallsDuringHandOver(t *testing.T) {
 	const rounds, each = 10, 5
 	c := serveCluster(t, "ddd", setup{node: withStreams, seedAll: true})
 	js := streamsAt(t, c, 0)
+	placesThree(t, js)
 	_, err := js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "S", Subjects: []string{"s"}, Replicas: 3})
 	must(t, err)
 	_, err = js.CreateConsumer(t.Context(), "S", jetstream.ConsumerConfig{Durable: "c"})
@@ -69,6 +70,7 @@ func TestManyCallsDuringHandOver(t *testing.T) {
 	const calls = 3000
 	c := serveCluster(t, "ddd", setup{node: withStreams, seedAll: true})
 	js := streamsAt(t, c, 0)
+	placesThree(t, js)
 	_, err := js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "S", Subjects: []string{"s"}, Replicas: 3})
 	must(t, err)
 	_, err = js.Publish(t.Context(), "s", []byte("message"))

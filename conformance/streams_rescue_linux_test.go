@@ -25,6 +25,7 @@ func TestStreamsRescue(t *testing.T) {
 	t.Parallel()
 	c := serveCluster(t, "ddd", setup{node: rescueConfig, seedAll: true, user: "a:a"})
 	js := streamsAt(t, c, 0)
+	placesThree(t, js)
 	_, err := js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "S", Subjects: []string{"s"}, Replicas: 3})
 	must(t, err)
 	publish := func(n int) {
@@ -37,23 +38,15 @@ func TestStreamsRescue(t *testing.T) {
 	for n := range 100 {
 		publish(n + 1)
 	}
-	c.healthy() // all replicas are current
+	c.healthy()
+	// A healthy replica may still lack the latest messages.
+	within(t, formed, "the server that will be left has all messages", func() bool { return jszOf(t, c.nodes[0]).Messages == 100 })
 	says(t, natsCLI(t, c.nodes[0], 0, asUser("s", "server", "cluster", "rescue")...), "Cluster is healthy with a leader, no rescue needed")
 	for _, n := range c.nodes[1:] {
 		must(t, n.Signal(syscall.SIGKILL))
 		<-n.Ended()
 	}
-	within(t, formed, "the last server knows no leader", func() bool {
-		answer, err := http.Get(fmt.Sprintf("http://127.0.0.1:%d/jsz", c.nodes[0].HTTP))
-		must(t, err)
-		defer answer.Body.Close()
-		var jsz struct {
-			Meta struct {
-				Leader string `json:"leader"`
-			} `json:"meta_cluster"`
-		}
-		return json.NewDecoder(answer.Body).Decode(&jsz) == nil && jsz.Meta.Leader == ""
-	})
+	within(t, formed, "the last server knows no leader", func() bool { return jszOf(t, c.nodes[0]).Meta.Leader == "" })
 	rescueWithTool(t, c.nodes[0], "1")
 	remove := func(node string, status int, parts ...string) {
 		t.Helper()
@@ -70,6 +63,23 @@ func TestStreamsRescue(t *testing.T) {
 	c.nodes[0].Stop()
 	c.replace(0, 'd')
 	publish(102)
+}
+
+// jszPage is a part of what one server reports about its own streams.
+type jszPage struct {
+	Messages int `json:"messages"`
+	Meta     struct {
+		Leader string `json:"leader"`
+	} `json:"meta_cluster"`
+}
+
+func jszOf(t *testing.T, s *served) (page jszPage) {
+	t.Helper()
+	answer, err := http.Get(fmt.Sprintf("http://127.0.0.1:%d/jsz", s.HTTP))
+	must(t, err)
+	defer answer.Body.Close()
+	must(t, json.NewDecoder(answer.Body).Decode(&page))
+	return page
 }
 
 // answering is a terminal that reports the position of its cursor when a program asks for it.

@@ -44,8 +44,7 @@ func TestReplicatedStreamsUpgrade(t *testing.T) {
 		j.goOn()
 		keys.goOn()
 	}
-	j.published.Store(true)
-	within(t, formed, "every job is done", j.done)
+	j.finish(formed)
 	j.stop()
 	all.Wait()
 	j.check()

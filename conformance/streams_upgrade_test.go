@@ -43,8 +43,7 @@ func TestStreamsUpgrade(t *testing.T) {
 			s.binary = have(t, binary)
 			s.start()
 			j.goOn()
-			j.published.Store(true)
-			within(t, formed, "every job is done", j.done)
+			j.finish(formed)
 			j.stop()
 			all.Wait()
 			j.check()
@@ -69,7 +68,8 @@ type jobs struct {
 	ctx       context.Context
 	stop      func()
 	js        jetstream.JetStream
-	published atomic.Bool // enough messages
+	published atomic.Bool  // enough messages
+	active    atomic.Int32 // publishers that have not ended
 
 	mu     sync.Mutex
 	stored map[uint64]string
@@ -95,6 +95,8 @@ func newJobs(t *testing.T, s *served, replicas int) *jobs {
 
 // publish repeats messages without a response, with the same id.
 func (j *jobs) publish(publisher int) {
+	j.active.Add(1)
+	defer j.active.Add(-1)
 	js := j.js
 	for n := 0; !j.published.Load() && j.ctx.Err() == nil; n++ {
 		body := fmt.Sprintf("p%d %d", publisher, n)
@@ -170,6 +172,14 @@ func (j *jobs) goOn() {
 		s, w := count()
 		return s > stored+200 && w > worked+200
 	})
+}
+
+// finish ends the publishers, and then waits for the workers. While a message is in flight, the consumer may seem done.
+func (j *jobs) finish(most time.Duration) {
+	j.t.Helper()
+	j.published.Store(true)
+	within(j.t, most, "the publishers have ended", func() bool { return j.active.Load() == 0 })
+	within(j.t, most, "every job is done", j.done)
 }
 
 func (j *jobs) done() bool {

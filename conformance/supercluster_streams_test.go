@@ -38,9 +38,10 @@ func TestSuperclusterStreams(t *testing.T) {
 		copied, err := near.CreateStream(ctx, config)
 		must(t, err)
 		within(t, formed, config.Name+" has all messages", func() bool {
-			i, err := copied.Info(ctx)
-			must(t, err)
-			return i.State.Msgs == uint64(200*max(1, len(config.Sources)))
+			brief, cancel := context.WithTimeout(ctx, 2*time.Second) // this cluster may not know the new stream's subjects yet
+			defer cancel()
+			i, err := copied.Info(brief)
+			return err == nil && i.State.Msgs == uint64(200*max(1, len(config.Sources)))
 		})
 	}
 	for i, n := range c.nodes {
@@ -86,6 +87,8 @@ func TestSuperclusterStreamMoves(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	js := streamsAt(t, c, 4)
+	places(t, js, 3, &jetstream.Placement{Cluster: "C0"})
+	places(t, js, 1, &jetstream.Placement{Cluster: "C1"})
 	config := jetstream.StreamConfig{Name: "S", Subjects: []string{"s"}, Replicas: 3, Placement: &jetstream.Placement{Cluster: "C0"}}
 	_, err := js.CreateStream(ctx, config)
 	must(t, err)
