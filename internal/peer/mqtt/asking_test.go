@@ -1,6 +1,7 @@
 package mqtt
 
 import (
+	"errors"
 	"log/slog"
 	"testing"
 
@@ -40,6 +41,16 @@ func TestNoLeaderIsNotNothing(t *testing.T) {
 		if list, err := h.read(t.Context(), messagesStream, &nextRequest{Seq: 1, Batch: 1}); len(list) > 0 || (err == nil) != known {
 			t.Errorf("after %q, the messages are %v, %v", status, list, err)
 		}
+	}
+}
+
+// TestStatusIsNotAnAcknowledgement: a session does not count as stored if the response is only a status.
+func TestStatusIsNotAnAcknowledgement(t *testing.T) {
+	h := hubOf(t, noLeader)
+	stream := local.New(h.account, h.hubs.group, "", 2)
+	stream.Subscribe(session+">", "", func(m *local.Msg) { m.Respond([]byte(noLeader), nil) })
+	if err := h.store(t.Context(), session+"key", nil, []byte("{}")); !errors.Is(err, errRefused) {
+		t.Errorf("storing returned %v, want a refusal", err)
 	}
 }
 

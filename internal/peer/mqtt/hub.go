@@ -168,8 +168,8 @@ func (h *Hub) Deliver(run []wire.Msg, _ *sublist.Sub, b *sublist.Batch) (taken i
 	return taken
 }
 
-// failed reports whether an acknowledgement of a stream is a refusal.
-func failed(ack []byte) bool { return bytes.HasPrefix(ack, []byte(`{"error"`)) }
+// failed reports whether a stream's response to a publish is a refusal. A bare status, which has no body, counts as one.
+func failed(ack []byte) bool { return len(ack) == 0 || bytes.HasPrefix(ack, []byte(`{"error"`)) }
 
 // Prepare makes sure that the streams are there. The first client of the account waits for that.
 func (h *Hub) Prepare(ctx context.Context) error {

@@ -308,7 +308,7 @@ func (d *device) deliver(m *mqttwire.Message, t mqttwire.Type, kind byte, id []b
 func (d *device) finished(kind byte, id uint16, m *wire.Msg) (over bool) {
 	code := byte(mqttwire.CodeSuccess)
 	ack := m.Body[m.Header:]
-	if failed(ack) || len(ack) == 0 {
+	if failed(ack) {
 		code = mqttwire.CodeQuotaExceeded
 	}
 	switch kind {
