@@ -14,9 +14,11 @@ SIMTIME  ?= 24h
 SIMSEED  ?= 1
 
 BINARY := bin/dunlin
+# All packages, the slowest first. Their tests mostly wait, so the others can run in the meantime.
+PACKAGES := ./servertest ./server ./internal/engine/jetstream ./cmd/dunlin ./...
 
 .DEFAULT_GOAL := help
-.PHONY: help run serve build install package test test-race test-net fuzz soak crash spread simulate differ bench bench-cluster bench-supercluster bench-edge bench-scaling bench-streams bench-cluster-streams bench-watched conformance lint fmt docs clean
+.PHONY: help run serve build install package test test-peers test-race test-net fuzz soak crash spread simulate differ bench bench-cluster bench-supercluster bench-edge bench-scaling bench-streams bench-cluster-streams bench-watched conformance lint vet fmt docs clean
 
 ##@ Use it
 run: build ## start a cluster of three servers with streams on ports 4222 to 4224 (PORT=…, ARGS="--demo …")
@@ -37,22 +39,26 @@ package: build ## make dist/: a .tar.gz, and a .deb where dpkg-deb is installed
 	@GO="$(GO)" deploy/package
 
 ##@ Check it
-test: lint ## everything that must be green: format, vet, all tests
-	$(GO) test -timeout 10m ./...
+test: vet ## format, go vet, and all tests of the server
+	$(GO) test -vet=off -p 3 -timeout 10m $(PACKAGES)
+
+test-peers: ## the server with nats-server, real clients and tools, and its last release; the tests of bench/ (ten minutes)
 	$(GO) -C bench test -timeout 5m ./...
 	$(GO) -C conformance test -count 1 -timeout 15m ./...
 	@conformance/setup.sh --missing
 
 test-race: ## all tests of the server with the race detector (ten minutes)
-	$(GO) test -race -timeout 20m ./...
+	$(GO) test -vet=off -race -timeout 20m $(PACKAGES)
 
-lint: ## gofmt, go vet, and the rules of ARCHITECTURE.md
-	@unformatted=$$(git ls-files -co --exclude-standard '*.go' | xargs gofmt -l); \
-	if [ -n "$$unformatted" ]; then echo "not formatted (make fmt does it):"; echo "$$unformatted"; exit 1; fi
-	$(GO) vet ./...
+lint: vet ## gofmt, go vet for all three modules, and the rules of ARCHITECTURE.md
 	$(GO) -C bench vet ./...
 	$(GO) -C conformance vet ./...
 	$(GO) test ./internal/archtest
+
+vet:
+	@unformatted=$$(git ls-files -co --exclude-standard '*.go' | xargs gofmt -l); \
+	if [ -n "$$unformatted" ]; then echo "not formatted (make fmt does it):"; echo "$$unformatted"; exit 1; fi
+	$(GO) vet ./...
 
 fuzz: ## every fuzz target for FUZZTIME (30s); new inputs that matter are kept in Go's cache
 	@set -e; for file in $$(git ls-files '*_test.go' | xargs grep -l '^func Fuzz'); do \
