@@ -172,6 +172,7 @@ type Group struct {
 	id      ID
 	owner   Owner
 	relaxed bool
+	first   uint64 // index of the first entry that this owner proposes
 
 	next uint64 // guarded by queue.mu
 	term uint64 // same
@@ -211,7 +212,7 @@ func (j *Journal) Join(id ID, applied Position, owner Owner, relaxed bool) (*Gro
 	if err != nil {
 		return nil, err
 	}
-	g := &Group{j: j, id: id, owner: owner, relaxed: relaxed, next: next, term: term + 1}
+	g := &Group{j: j, id: id, owner: owner, relaxed: relaxed, first: next, next: next, term: term + 1}
 	j.queue.mu.Lock()
 	defer j.queue.mu.Unlock()
 	if j.queue.closed != nil {

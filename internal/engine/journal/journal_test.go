@@ -266,6 +266,30 @@ func TestAStreamIsClosedAndJoinedAgain(t *testing.T) {
 	must(t, j.Close())
 }
 
+// An entry of the previous owner that is written after Join is not replayed: the next proposal replaces it.
+func TestReplayEndsWhereProposalsBegin(t *testing.T) {
+	j, _ := open(t, small(disk.NewMem(), "/journal"))
+	a, other := join(t, j, 1, 0), join(t, j, 2, 0)
+	a.propose(t, 10)
+	a.Leave()
+	g, err := j.Join(1, Position{}, a, false)
+	must(t, err)
+	_, err = a.Propose(Publish, body(1, 2, 10)) // as if it had been waiting in the queue
+	must(t, err)
+	other.propose(t, 10)
+	if !j.Has(1, 2) {
+		t.Fatal("the entry of the previous owner was not written")
+	}
+
+	replayed := uint64(0)
+	must(t, g.Replay(func(at Position, _ Kind, _ []byte) error { replayed = at.Index; return nil }))
+	at, err := g.Propose(Publish, body(1, 2, 10))
+	if err != nil || at.Index != replayed+1 {
+		t.Errorf("entries up to %d were replayed, and the next one is %d: %v", replayed, at.Index, err)
+	}
+	must(t, j.Close())
+}
+
 // A group that is joined again continues after entries that are still being written.
 func TestLeaveWithALargeEntryOnItsWay(t *testing.T) {
 	for range 50 {

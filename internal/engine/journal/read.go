@@ -9,8 +9,15 @@ import (
 
 // Replay calls do for each entry that was not released, in order. After a restart, these are the entries that the
 // owner's checkpoint lacks. The body is valid until do returns.
+//
+// It leaves out entries of a previous owner that were still being written at Join, because proposals replace them.
 func (g *Group) Replay(do func(at Position, kind Kind, body []byte) error) error {
-	return g.j.Replay(g.id, do)
+	return g.j.Replay(g.id, func(at Position, kind Kind, body []byte) error {
+		if at.Index >= g.first {
+			return nil
+		}
+		return do(at, kind, body)
+	})
 }
 
 // Replay is for a group that has not been joined.
