@@ -216,7 +216,8 @@ func TestPanicCrashesTheProcess(t *testing.T) {
 	if os.Getenv("TASK_TEST_PANIC") != "" {
 		g := NewGroup("server")
 		g.Go("broken", func(context.Context) { panic("invariant broken on purpose") })
-		g.Wait()
+		// Not g.Wait: a task leaves its group while the panic unwinds, before the process ends.
+		<-time.After(20 * time.Second)
 		return // exit code 0 tells the parent that the panic was swallowed
 	}
 	cmd := exec.Command(os.Args[0], "-test.run=^TestPanicCrashesTheProcess$")
