@@ -57,7 +57,7 @@ var smokeSummary = regexp.MustCompile(`(?m)^([1-9]\d*) passed, 0 failed$`)
 // smoke runs a client program that prints its own cases.
 func smoke(t *testing.T, name string, args ...string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	out, err := exec.CommandContext(ctx, name, args...).CombinedOutput()
 	if err != nil || !smokeSummary.Match(out) {

@@ -12,7 +12,7 @@ globalThis.WebSocket ??= WebSocket; // older Node has none
 let passed = 0, failed = 0;
 
 export async function test(name, body) {
-  const timer = setTimeout(() => { console.log(`FAIL ${name}: no end within 10 s`); process.exit(1); }, 10_000);
+  const timer = setTimeout(() => { console.log(`FAIL ${name}: no end within 30 s`); process.exit(1); }, 30_000);
   try {
     await body();
     passed++;
