@@ -2,6 +2,7 @@ package main
 
 import (
 	"errors"
+	"io"
 	"net"
 	"os"
 	"os/exec"
@@ -102,16 +103,19 @@ func TestDevEndsWithASecondCtrlC(t *testing.T) {
 		servers = append(servers, unix.PollFd{Fd: int32(fd), Events: unix.POLLIN})
 	}
 	k.until(`n2 +starting`)
-	for { // the first one is a key, the next one a signal
-		if _, err := screen.WriteString("\x03"); err != nil {
-			t.Fatal(err)
+	// The end of the output does not show that the program has ended: the terminal may keep echoing what is typed.
+	ended := make(chan error, 1)
+	go func() { ended <- cmd.Wait() }()
+	go func() { _, _ = io.Copy(io.Discard, screen) }()
+	testkit.Eventually(t, "the program ends", func() bool {
+		if len(ended) > 0 {
+			return true
 		}
-		if _, err := screen.Read(make([]byte, 4096)); err != nil {
-			break
-		}
-	}
+		_, _ = screen.WriteString("\x03") // first a key, then a signal; this may fail once the program has ended
+		return false
+	})
 	var exit *exec.ExitError
-	if err := cmd.Wait(); !errors.As(err, &exit) || exit.Sys().(syscall.WaitStatus).Signal() != syscall.SIGINT {
+	if err := <-ended; !errors.As(err, &exit) || exit.Sys().(syscall.WaitStatus).Signal() != syscall.SIGINT {
 		t.Errorf("the program ended with %v, not with Ctrl-C", err)
 	}
 	if err := syscall.Kill(hangs, syscall.SIGCONT); err != nil {
