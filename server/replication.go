@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
@@ -105,7 +106,7 @@ func (s *Server) replicate(e *jetstream.Engine) {
 	}
 	n := s.newReplication(uint64(e.Self().Node), about, replication.Options{
 		Receive: func(from uint64, frame []byte) {
-			if err := e.Receive(frame); err != nil {
+			if err := e.Receive(frame); err != nil && !errors.Is(err, journal.ErrClosed) { // otherwise the server is shutting down
 				s.log.Warn(fmt.Sprintf("Replication with server %x: %v", from, err))
 			}
 		},
