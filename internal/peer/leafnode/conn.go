@@ -130,6 +130,9 @@ func (n *Nodes) newConn(nc net.Conn, web *conn.WebSocket, remote *Remote) *Conn 
 
 // end removes everything that belongs to the connection once reading has ended.
 func (c *Conn) end() {
+	if c.teller != nil {
+		c.Forget() // before Shut, which may wait for the other side: until then, other servers would still see a loop
+	}
 	c.Shut()
 	c.Unrate()
 	for _, t := range []*time.Timer{c.looped, c.until} {
@@ -143,7 +146,6 @@ func (c *Conn) end() {
 	}
 	if c.teller != nil {
 		c.teller.Close()
-		c.Forget()
 		c.ways.close(c.account)
 		c.nodes.left(c)
 		c.fold()

@@ -27,7 +27,6 @@ import (
 	"dunlin/internal/peer/leafnode"
 	"dunlin/internal/peer/link"
 	"dunlin/internal/proto/routewire"
-	"dunlin/internal/testkit"
 )
 
 var (
@@ -93,7 +92,8 @@ type world struct {
 	seed   uint64
 	rnd    *rand.Rand
 	group  *task.Group
-	log    testkit.Log
+	log    *slog.Logger
+	logged strings.Builder // read it only while all goroutines are blocked
 	sites  []*site
 	joined atomic.Int64
 	reach  func(ctx context.Context, addr string) (net.Conn, error) // dial, or what replaces it
@@ -115,13 +115,19 @@ var shapes = [][][]int{
 
 const subjects = 12
 
-func newWorld(t *testing.T, seed uint64, shape [][]int) *world {
+// newSites returns a world whose sites have not dialed yet.
+func newSites(t *testing.T, seed uint64, shape [][]int) *world {
 	w := &world{t: t, seed: seed, rnd: rand.New(rand.NewPCG(seed, 0x1eaf)), group: task.NewGroup("world"), down: map[string]bool{}, pipes: map[string]*pipe{}, marks: map[string]int{}}
-	w.log.Level, w.reach = slog.LevelDebug, w.dial
+	w.log, w.reach = slog.New(slog.NewTextHandler(&w.logged, nil)), w.dial
 	for i, hubs := range shape {
 		w.sites = append(w.sites, &site{world: w, id: i, hubs: hubs, subs: map[string]*local.Subscription{}})
 		w.sites[i].boot()
 	}
+	return w
+}
+
+func newWorld(t *testing.T, seed uint64, shape [][]int) *world {
+	w := newSites(t, seed, shape)
 	for _, s := range w.sites {
 		s.nodes.Dial()
 	}
@@ -132,7 +138,7 @@ func newWorld(t *testing.T, seed uint64, shape [][]int) *world {
 func (s *site) boot() {
 	w := s.world
 	s.acc = account.New(authn.DefaultAccount)
-	s.nodes = leafnode.New(s, w.group, slog.New(&w.log).With("site", s.id))
+	s.nodes = leafnode.New(s, w.group, w.log.With("site", s.id))
 	s.acc.Leaves, s.acc.Servers = account.NewLeaves(account.Edges{Accepts: true}), s.nodes
 	s.client = local.New(s.acc, w.group, s.name(), uint64(s.id))
 	s.client.Subscribe("all", "", func(m *local.Msg) { w.take(s.id, string(m.Payload)) })
@@ -292,9 +298,19 @@ func (w *world) close() {
 	w.group.Close()
 }
 
-// settles is how long everything may take after the last fault: a connection that was in a ring is tried again
-// after six minutes at most.
-const settles = 15 * time.Minute
+// settles is how long recovery may take after the last fault. A dead connection is noticed within a minute, and one
+// that had closed a ring is tried again after a little more than six minutes at most.
+const settles = 8 * time.Minute
+
+// check fails the test unless every site knows what the others want, and each message arrives once everywhere.
+func (w *world) check() {
+	w.t.Helper()
+	synctest.Wait()
+	if wrong := append(w.tables(), w.messages()...); len(wrong) > 0 {
+		lines := strings.Split(w.logged.String(), "\n")
+		w.t.Errorf("seed %d:\n%s\nlog:\n%s", w.seed, strings.Join(wrong, "\n"), strings.Join(lines[max(0, len(lines)-60):], "\n"))
+	}
+}
 
 // TestWorlds: leaf nodes whose connections are cut, silent, one-way or refused while clients come and go and servers restart. Later every
 // site knows what the others want, and each message arrives once everywhere.
@@ -315,17 +331,36 @@ func TestWorlds(t *testing.T) {
 			}
 			w.heal()
 			time.Sleep(settles)
-			synctest.Wait()
-			if wrong := append(w.tables(), w.messages()...); len(wrong) > 0 {
-				lines := w.log.Lines()
-				t.Errorf("seed %d:\n%s\nlog:\n%s", seed, strings.Join(wrong, "\n"), strings.Join(lines[max(0, len(lines)-40):], "\n"))
-			}
+			w.check()
 			if n := w.joined.Load(); n <= int64(len(w.sites)) {
 				t.Errorf("seed %d: there were %d connections; nothing was tested", seed, n)
 			}
 		})
 		if t.Failed() {
 			return
+		}
+	}
+}
+
+// TestRingLosesOneLink: two links of a ring return shortly after each other. Only the second one is closed, so all
+// sites stay connected.
+func TestRingLosesOneLink(t *testing.T) {
+	for _, gap := range []time.Duration{20 * time.Millisecond, time.Second, 4 * time.Second} {
+		for _, order := range [][2]int{{0, 1}, {1, 0}, {0, 2}} {
+			synctest.Test(t, func(t *testing.T) {
+				w := newSites(t, 1, [][]int{{1}, {2}, {0}})
+				defer w.close()
+				w.sites[3-order[0]-order[1]].nodes.Dial()
+				time.Sleep(time.Minute)
+				w.sites[order[0]].nodes.Dial()
+				time.Sleep(gap)
+				w.sites[order[1]].nodes.Dial()
+				time.Sleep(10 * time.Second) // less than the wait before the next attempt
+				w.check()
+				if !strings.Contains(w.logged.String(), "Loop detected") {
+					t.Error("no site has noticed the loop")
+				}
+			})
 		}
 	}
 }
