@@ -99,6 +99,57 @@ func TestPushedInOneSecond(t *testing.T) {
 	})
 }
 
+// TestLateAnswerSettles: a server that has stalled says late which of two JWTs of the same second it has. Its answer
+// still counts.
+func TestLateAnswerSettles(t *testing.T) {
+	testkit.NothingLeft(t)
+	op := testkit.NewOperator(t, nil)
+	sys, a, later := op.Account("SYS"), op.Account("A"), op.Account("B")
+	o := folderOptions(t, op, sys, "full")
+	o.Cluster.Name, o.Cluster.Host, o.Cluster.Port = "c", "127.0.0.1", -1
+	s := testkit.Start(t, o)
+	other := folderOptions(t, op, sys, "cache") // it does not answer lookups: the administrator does that for it
+	other.Cluster = o.Cluster
+	other.Cluster.Port, other.Cluster.Routes = -1, []*url.URL{{Scheme: "nats", Host: s.ClusterAddr().String()}}
+	testkit.Start(t, other)
+	admin := join(t, s, sys.User("admin", nil).Option())
+	testkit.Eventually(t, "the first server knows the second", func() bool {
+		m, err := admin.Request("$SYS.REQ.SERVER."+s.ID()+".STATSZ", nil, testkit.Patience)
+		return err == nil && strings.Contains(string(m.Data), `"active_servers":2`)
+	})
+	// lookup pushes two JWTs, and returns the request with which the server settles them.
+	lookup := func(of *testkit.Tenant, texts []string) *nats.Msg {
+		sub, err := admin.SubscribeSync("$SYS.REQ.ACCOUNT." + of.ID + ".CLAIMS.LOOKUP")
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, text := range texts {
+			ask(t, admin, "$SYS.REQ.ACCOUNT."+of.ID+".CLAIMS.UPDATE", text, "jwt update")
+		}
+		m, err := sub.NextMsg(testkit.Patience)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return m
+	}
+	texts := twins(t, a, 2)
+	slices.SortFunc(texts, preferredFirst)
+	request := lookup(a, texts)
+	lookup(later, twins(t, later, 2)) // this takes a second
+	if err := request.Respond([]byte(texts[0])); err != nil {
+		t.Fatal(err)
+	}
+	testkit.Eventually(t, "the server has the JWT that all servers prefer", func() bool {
+		got, err := os.ReadFile(filepath.Join(o.Operator.Resolver.Dir, a.ID+".jwt"))
+		return err == nil && string(got) == texts[0]
+	})
+}
+
+// preferredFirst orders JWTs of the same second by their signatures, as servers do.
+func preferredFirst(x, y string) int {
+	return cmp.Compare(y[strings.LastIndexByte(y, '.'):], x[strings.LastIndexByte(x, '.'):])
+}
+
 // TestReturnWithOtherJWT: of two JWTs issued in the same second, the one that was pushed last stays, although a server that
 // was offline comes back with the other one.
 func TestReturnWithOtherJWT(t *testing.T) {
@@ -106,9 +157,7 @@ func TestReturnWithOtherJWT(t *testing.T) {
 	op := testkit.NewOperator(t, nil)
 	sys, a, marker := op.Account("SYS"), op.Account("A"), op.Account("B")
 	texts := twins(t, a, 2)
-	slices.SortFunc(texts, func(x, y string) int {
-		return cmp.Compare(y[strings.LastIndexByte(y, '.'):], x[strings.LastIndexByte(x, '.'):])
-	})
+	slices.SortFunc(texts, preferredFirst)
 	var servers []*testkit.Server
 	var options []*server.Options
 	for i := range 2 {

@@ -41,8 +41,7 @@ const (
 	// survivorsWait is how long to wait for servers that do not respond: those with a cache, and nats-servers. If an
 	// objection came too late, clients of an account that was restored would be disconnected.
 	survivorsWait = 3 * time.Second
-	settleWait    = 500 * time.Millisecond // the same for JWTs of the same second
-	missedRoom    = 1 << 12                // deletions waiting to be carried out
+	missedRoom    = 1 << 12 // deletions waiting to be carried out
 	packSubject   = "$SYS.REQ.CLAIMS.PACK"
 	lookupSubject = "$SYS.REQ.ACCOUNT.%s.CLAIMS.LOOKUP"
 	// compareSoon is how long after finding a new server this one compares its accounts with others.
@@ -72,6 +71,11 @@ func (s *System) serveClaims() {
 		return
 	}
 	s.claims.Subscribe("$SYS.REQ.CLAIMS.UPDATE", "", func(m *local.Msg) { s.push(m, "") })
+	s.claims.Subscribe(s.settleInbox("*"), "", func(m *local.Msg) {
+		if len(m.Payload) > 0 {
+			s.Claims.Settle(strings.TrimPrefix(m.Subject, s.settleInbox("")), string(m.Payload))
+		}
+	})
 	s.Group.Go("settle accounts", s.settleAll)
 	s.claims.Subscribe(missedSubject, "", s.noteMissed)
 	s.Group.Go("repeat deletions of accounts", s.catchUpAll)
@@ -132,30 +136,24 @@ func (s *System) settleAll(ctx context.Context) {
 			if !pause(ctx, settleAfter) {
 				return
 			}
-			s.settle(ctx, id)
+			s.settle(id)
 			for range len(s.twins) { // these have also waited
-				s.settle(ctx, <-s.twins)
+				s.settle(<-s.twins)
 			}
 		}
 	}
 }
 
-// settle stores the JWT that other servers prefer to the one here.
-func (s *System) settle(ctx context.Context, id string) {
-	subj, others := fmt.Sprintf(lookupSubject, id), s.Servers()-1
-	if others == 0 || !s.accounts.Wanted(subj) {
-		return
+// settle asks the other servers for their JWT of an account. Their answers count however late they arrive: this server
+// does not ask again.
+func (s *System) settle(id string) {
+	if subj := fmt.Sprintf(lookupSubject, id); s.Servers() > 1 && s.accounts.Wanted(subj) {
+		s.accounts.Publish(subj, s.settleInbox(id), nil, nil)
 	}
-	ctx, cancel := context.WithTimeout(ctx, settleWait)
-	defer cancel()
-	s.ask(ctx, s.accounts, subj, nil, others, func(answer []byte) bool {
-		if len(answer) > 0 {
-			s.Claims.Settle(id, string(answer))
-		}
-		others--
-		return others > 0
-	})
 }
+
+// settleInbox is the subject of the answers to settle.
+func (s *System) settleInbox(id string) string { return "$SYS._INBOX." + s.id + ".settle." + id }
 
 func (s *System) readMissed(text []byte) (missed resolver.Deletion, ok bool) {
 	err := json.Unmarshal(text, &missed)
