@@ -16,6 +16,8 @@ SIMSEED  ?= 1
 BINARY := bin/dunlin
 # All packages, the slowest first. Their tests mostly wait, so the others can run in the meantime.
 PACKAGES := ./servertest ./server ./internal/engine/jetstream ./cmd/dunlin ./...
+# These packages and their tests run on one goroutine, so the race detector would only slow them down.
+SEQUENTIAL := archtest|base/vault|core/balance|core/claims|core/consumer|core/mesh|core/subjects|proto/jsapi
 
 .DEFAULT_GOAL := help
 .PHONY: help run serve build install package test test-peers test-race test-net fuzz soak crash spread simulate differ bench bench-cluster bench-supercluster bench-edge bench-scaling bench-streams bench-cluster-streams bench-watched conformance lint vet fmt docs clean
@@ -47,8 +49,8 @@ test-peers: ## the server with nats-server, real clients and tools, and its last
 	$(GO) -C conformance test -count 1 -timeout 15m ./...
 	@conformance/setup.sh --missing
 
-test-race: ## all tests of the server with the race detector (ten minutes)
-	$(GO) test -vet=off -race -timeout 20m $(PACKAGES)
+test-race: ## the server's tests with the race detector (a quarter of an hour)
+	GORACE=atexit_sleep_ms=0 $(GO) test -vet=off -race -timeout 20m $$($(GO) list $(PACKAGES) | grep -Ev '/internal/($(SEQUENTIAL))$$')
 
 lint: vet ## gofmt, go vet for all three modules, and the rules of ARCHITECTURE.md
 	$(GO) -C bench vet ./...
