@@ -225,7 +225,8 @@ func (c *Cluster) renew(r *route.Conn, why string) {
 	c.shell.Call(func(m *mesh.Mesh, now time.Time) []mesh.Effect { return m.Renew(now, id, why) })
 }
 
-// Routes are the registered routes.
+// Routes are the registered routes. A route is listed just before it gets its Registration, so that it misses no
+// change of interest.
 func (c *Cluster) Routes() []*route.Conn {
 	if list := c.registered.Load(); list != nil {
 		return *list
@@ -275,7 +276,7 @@ func (c *Cluster) Toward(hash []byte, account string) sublist.Sink {
 func (c *Cluster) Tell(info *routewire.GatewayInfo) {
 	line := routewire.AppendGatewayInfo(nil, info)
 	for _, r := range c.Routes() {
-		if slot := r.Registration().Slot; slot == (mesh.Slot{}) {
+		if reg := r.Registration(); reg != nil && reg.Slot == (mesh.Slot{}) {
 			r.Send(line)
 		}
 	}
