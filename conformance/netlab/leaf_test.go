@@ -158,6 +158,7 @@ func TestLeafReturnsFirst(t *testing.T) {
 	edges(t, func(t *testing.T, kinds string) {
 		lab, nodes := startEdge(t, kinds)
 		f := startEdgeTraffic(t, nodes)
+		f.HoldsBack(2) // once the link is back, the kernel still sends what the killed server had written
 		for range 3 {
 			f.Running(200)
 			heal := lab.Cut([]int{2}, []int{0, 1})
