@@ -85,6 +85,11 @@ func startAt(t *testing.T, lab *Lab, kinds string, at func(int) place) []*Node {
 		nodes = append(nodes, node)
 	}
 	t.Cleanup(func() {
+		if t.Failed() { // before the servers log each other's end
+			for _, n := range nodes {
+				t.Logf("log of %s:\n%s", n.Name(), tail(n.output.String()))
+			}
+		}
 		for _, n := range nodes {
 			if n.Running() {
 				n.Kill()
@@ -290,4 +295,10 @@ func restartInTurn(f *Traffic) {
 	}
 	f.Running(200)
 	f.Finish(func(int, int) bool { return false })
+}
+
+// tail returns the last lines of a log.
+func tail(s string) string {
+	lines := strings.Split(s, "\n")
+	return strings.Join(lines[max(0, len(lines)-40):], "\n")
 }

@@ -71,7 +71,7 @@ func (f *Records) consume(nc *nats.Conn, c jetstream.Consumer) {
 			}
 		}
 		select {
-		case <-f.stop:
+		case <-f.stored:
 			if f.allRead(nc) {
 				return
 			}

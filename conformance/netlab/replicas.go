@@ -16,6 +16,8 @@ func (f *Records) Finish() (wrong []string) {
 	f.t.Helper()
 	close(f.stop)
 	f.clients.Wait()
+	close(f.stored)
+	f.readers.Wait()
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	replicas := map[string][]entry{}

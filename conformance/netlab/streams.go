@@ -39,7 +39,9 @@ type Records struct {
 	bucket  string
 	conns   []*nats.Conn
 	stop    chan struct{}
-	clients sync.WaitGroup
+	clients sync.WaitGroup // publishers and writers
+	stored  chan struct{}  // closed when they have ended
+	readers sync.WaitGroup
 
 	mu      sync.Mutex
 	ledger  ledger
@@ -73,7 +75,7 @@ func roam(t testing.TB, nodes []*Node, n int) *nats.Conn {
 // StartRecords creates a stream and a bucket, and starts using them.
 func StartRecords(t testing.TB, nodes []*Node, name string) *Records {
 	t.Helper()
-	f := &Records{t: t, nodes: nodes, stream: name, bucket: name + "_registers", stop: make(chan struct{})}
+	f := &Records{t: t, nodes: nodes, stream: name, bucket: name + "_registers", stop: make(chan struct{}), stored: make(chan struct{})}
 	for i := range nodes {
 		f.conns = append(f.conns, roam(t, nodes, i))
 	}
@@ -89,7 +91,7 @@ func StartRecords(t testing.TB, nodes []*Node, name string) *Records {
 		f.keys[i].name = fmt.Sprint("k", i)
 	}
 	reading := f.subscribe(f.conns[0])
-	f.clients.Go(func() { f.consume(f.conns[0], reading) })
+	f.readers.Go(func() { f.consume(f.conns[0], reading) })
 	for i := range publishers {
 		js, err := jetstream.New(f.conns[i%len(f.conns)])
 		if err != nil {
@@ -202,18 +204,24 @@ func (f *Records) ask(call, body string, into any) (err error) {
 	return fmt.Errorf("%s: %w", call, err)
 }
 
-// publish stores values one by one, and repeats each until it is acknowledged.
+// publish stores values one by one, and repeats each until it is acknowledged, even after stop: otherwise the last one
+// could be stored after the consumer has ended.
 func (f *Records) publish(i int, js jetstream.JetStream) {
 	tick := time.NewTicker(publishEvery)
 	defer tick.Stop()
 	for n := 0; ; n++ {
+		select {
+		case <-f.stop:
+			return
+		default:
+		}
 		f.mu.Lock()
 		f.ledger.tried[i] = n + 1
 		f.mu.Unlock()
 		m := &nats.Msg{Subject: fmt.Sprintf("%s.%d", f.stream, i), Data: fmt.Appendf(nil, "%d %d", i, n)}
 		for begin := time.Now(); ; {
 			select {
-			case <-f.stop:
+			case <-f.t.Context().Done():
 				return
 			case <-tick.C:
 			}

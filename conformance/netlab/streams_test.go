@@ -33,9 +33,6 @@ func startStreams(t *testing.T, kinds string) (*Lab, []*Node) {
 			if err := os.WriteFile(filepath.Join(dir, n.Name()+".log"), []byte(n.output.String()), 0o644); err != nil {
 				t.Error(err)
 			}
-			if t.Failed() {
-				t.Logf("log of %s:\n%s", n.Name(), tail(n.output.String()))
-			}
 		}
 	})
 	nodes = startAt(t, lab, kinds, func(i int) place {

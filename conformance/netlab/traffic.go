@@ -254,18 +254,10 @@ func (f *Traffic) until(what string, missing func() string) {
 			return
 		}
 		if time.Now().After(end) {
-			for _, n := range f.nodes {
-				f.t.Logf("log of %s:\n%s", n.Name(), tail(n.output.String()))
-			}
 			f.t.Fatalf("never: %s: %s", what, why)
 		}
 		<-tick.C
 	}
-}
-
-func tail(s string) string {
-	lines := strings.Split(s, "\n")
-	return strings.Join(lines[max(0, len(lines)-40):], "\n")
 }
 
 // Finish stops publishing, waits for messages in flight, and checks the result. whole reports which streams must be
