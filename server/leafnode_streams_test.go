@@ -128,3 +128,20 @@ func TestLeafMigrates(t *testing.T) {
 		return err == nil && info.Cluster.Leader != "" && info.Cluster.Leader != leader
 	})
 }
+
+// TestLeafLogsSeparateStreams: a leaf node says that both sides have streams only if they do. Being a cluster is not
+// enough.
+func TestLeafLogsSeparateStreams(t *testing.T) {
+	for _, streams := range []bool{false, true} {
+		in := func(cluster string) func(*server.Options) {
+			return func(o *server.Options) {
+				o.Cluster.Name, o.Cluster.Host, o.Cluster.Port = cluster, "127.0.0.1", -1
+				o.JetStream, o.StoreDir = streams, t.TempDir()
+			}
+		}
+		l := leafOf(t, "L", in("edge"), hub(t, "H", in("center")))
+		if logged := l.Log.Count("Both sides have streams") > 0; logged != streams {
+			t.Errorf("streams: %v, logged: %v", streams, logged)
+		}
+	}
+}

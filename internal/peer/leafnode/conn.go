@@ -227,7 +227,8 @@ func (c *Conn) accepted(p *peer, r *rights) {
 	c.Trust(c.cfg.MaxPayload)
 	c.ReadWide(true)
 	c.parser.MaxControlLine, c.parser.MaxPayload = c.cfg.MaxLine, c.payloadMax()
-	if r.streams {
+	// Requests are also kept apart if a cluster only might have streams, but that is not worth a line in the log.
+	if r.streams && c.cfg.Info.JetStream && (c.info == nil || c.info.JetStream) {
 		c.Say(slog.LevelInfo, separation(c.cfg.Info.Domain, p.domain))
 	}
 	c.nodes.joined(c)
