@@ -73,3 +73,15 @@ func TestSameMoment(t *testing.T) {
 		t.Error("a mirror has another start than before")
 	}
 }
+
+// TestMirrorWithEmptyTransforms: a client may repeat "subject_transforms": [] in an update, although the stored
+// configuration has no such list.
+func TestMirrorWithEmptyTransforms(t *testing.T) {
+	stored := &StreamSource{Name: "O"}
+	if !sameMirror(&StreamSource{Name: "O", SubjectTransforms: []SubjectTransform{}}, stored) {
+		t.Error("an empty list counts as a change")
+	}
+	if sameMirror(&StreamSource{Name: "O", SubjectTransforms: make([]SubjectTransform, 1)}, stored) {
+		t.Error("a new transform does not count as a change")
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"iter"
 	"reflect"
+	"slices"
 	"strings"
 	"time"
 
@@ -473,12 +474,14 @@ func streamChange(c, old *StreamConfig) *Error {
 	return nil
 }
 
+// sameMirror treats an empty list of transforms like a missing one: a stored configuration does not keep the difference.
 func sameMirror(a, b *StreamSource) bool {
-	if b == nil || !sameTime(a.OptStartTime, b.OptStartTime) {
+	if b == nil || !sameTime(a.OptStartTime, b.OptStartTime) || !slices.Equal(a.SubjectTransforms, b.SubjectTransforms) {
 		return false
 	}
 	x, y := *a, *b
 	x.OptStartTime, y.OptStartTime = nil, nil
+	x.SubjectTransforms, y.SubjectTransforms = nil, nil
 	return reflect.DeepEqual(x, y)
 }
 
