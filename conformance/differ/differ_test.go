@@ -25,6 +25,17 @@ func TestConfigurations(t *testing.T) {
 	differ(t, *cases/4, (*Run).Configurations)
 }
 
+// TestSeedsRepeat: a seed always gives the same case, so a finding can be played again.
+func TestSeedsRepeat(t *testing.T) {
+	for name, generate := range map[string]func(uint64) Case{"streams": Generate, "configurations": GenerateConfig, "upgrades": generateStored} {
+		for seed := range uint64(400) {
+			if a, b := generate(seed).String(), generate(seed).String(); a != b {
+				t.Fatalf("%s, seed %d: first\n%s\nthen\n%s", name, seed, a, b)
+			}
+		}
+	}
+}
+
 // differ runs cases for the given number of seeds, or for those set by the flags.
 func differ(t *testing.T, seeds uint64, play func(*Run) (Result, error)) {
 	t.Parallel()

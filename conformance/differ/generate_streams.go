@@ -1,5 +1,10 @@
 package differ
 
+import (
+	"maps"
+	"slices"
+)
+
 // streamFields are the fields of a stream's configuration apart from its name and subjects.
 var streamFields = []field{
 	{"description", one("", "text")},
@@ -117,7 +122,7 @@ func (m *maker) updateStream() {
 	name := m.stream()
 	config := copied(m.streams[name])
 	m.fill(config, streamFields, 3)
-	for key := range config {
+	for _, key := range slices.Sorted(maps.Keys(config)) {
 		if key != "name" && key != "subjects" && len(config) > 3 && m.chance(5) {
 			delete(config, key)
 		}
