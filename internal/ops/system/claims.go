@@ -152,7 +152,7 @@ func (s *System) settle(id string) {
 	}
 }
 
-// settleInbox is the subject of the answers to settle.
+// settleInbox is the reply subject for the lookups that settle sends.
 func (s *System) settleInbox(id string) string { return "$SYS._INBOX." + s.id + ".settle." + id }
 
 func (s *System) readMissed(text []byte) (missed resolver.Deletion, ok bool) {

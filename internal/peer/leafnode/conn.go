@@ -131,7 +131,7 @@ func (n *Nodes) newConn(nc net.Conn, web *conn.WebSocket, remote *Remote) *Conn 
 // end removes everything that belongs to the connection once reading has ended.
 func (c *Conn) end() {
 	if c.teller != nil {
-		c.Forget() // before Shut, which may wait for the other side: until then, other servers would still see a loop
+		c.Forget() // Shut can take a second, and other servers see a loop until the peer's interest is gone
 	}
 	c.Shut()
 	c.Unrate()

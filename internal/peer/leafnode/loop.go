@@ -8,9 +8,9 @@ import (
 	"dunlin/internal/proto/sysapi"
 )
 
-// In a loop, every server sees its own subject come back. Only the connection that has closed the loop should end, and
-// no server knows which one that is. So each connection waits before it ends, and the younger it is, the shorter: the
-// youngest one ends first, and the others see the loop disappear while they wait.
+// In a loop, every server sees its own subject come back. Only the connection that completed the loop should be closed,
+// but no server knows which one that is. So each server waits before it closes a connection, and waits less for a newer
+// one. The newest is closed first, which breaks the loop and cancels the other timers.
 const (
 	loopWait  = 2 * time.Second // the longest wait
 	loopShare = 8               // a server's latest connection waits for its age divided by this
