@@ -229,13 +229,6 @@ func (t *tenant) drop(s *Stream) {
 	}
 }
 
-// listens reports whether anybody subscribes to a subject.
-func (t *tenant) listens(subj string) bool {
-	var r sublist.Result
-	t.account.Subs.Match([]byte(subj), &r)
-	return !r.Empty()
-}
-
 // ackSink receives acknowledgements.
 type ackSink tenant
 
