@@ -82,6 +82,9 @@ func (m *Machine) counted(subject []byte) (*big.Int, parts, *jsapi.Error, error)
 	if !ok {
 		return nil, nil, jsapi.ErrMessageCounterBroken, nil
 	}
+	if from == nil { // a client has set the header to null
+		from = parts{}
+	}
 	return total, from, nil, nil
 }
 
