@@ -117,10 +117,7 @@ func (s *Stream) answerWith(reply []byte, m *stream.Message, ok bool, err error,
 type batchPlace struct{ pending, last, upTo uint64 }
 
 func (s *Stream) directHeader(m *stream.Message, p *batchPlace) []byte {
-	h := append(s.scratch[:0], "NATS/1.0\r\n"...)
-	if len(m.Header) > 0 {
-		h = append(h[:0], m.Header[:len(m.Header)-2]...)
-	}
+	h := wire.OpenHeader(s.scratch[:0], m.Header, nil)
 	h = appendField(h, jsapi.HdrStream, s.name)
 	h = appendField(h, jsapi.HdrSubject, m.Subject)
 	h = appendNumber(h, jsapi.HdrSeq, m.Seq)

@@ -240,14 +240,13 @@ func stored(header []byte) []byte {
 	if len(header) == 0 {
 		return nil
 	}
-	asked, plain := wire.Field(header, broker.RequestInfo) != nil, bytes.HasPrefix(header, []byte(version+end))
-	if !asked && plain {
+	rest, versioned := bytes.CutPrefix(header, []byte(version))
+	status := versioned && !bytes.HasPrefix(rest, []byte(end))
+	if !status && wire.Field(header, broker.RequestInfo) == nil {
 		return header
 	}
 	header = wire.DropField(nil, header, broker.RequestInfo)
-	if i := bytes.Index(header, []byte(end)); i > len(version) {
-		header = append(header[:len(version)], header[i:]...)
-	}
+	header = append(header[:len(version)], header[bytes.Index(header, []byte(end)):]...)
 	if len(header) == len(version+end+end) {
 		return nil
 	}

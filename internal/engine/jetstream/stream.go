@@ -20,6 +20,7 @@ import (
 	"dunlin/internal/engine/replica"
 	"dunlin/internal/proto/jsapi"
 	"dunlin/internal/proto/sysapi"
+	"dunlin/internal/proto/wire"
 )
 
 // Stream is one stream of an account.
@@ -267,10 +268,7 @@ func (s *Stream) now() int64 { return s.engine.clock.now() }
 func (l *leader) republish(out *stream.Outcome) {
 	for i := range out.Republish {
 		r := &out.Republish[i]
-		h := append(l.stream.scratch[:0], "NATS/1.0\r\n"...)
-		if len(r.Message.Header) > 0 {
-			h = append(h[:0], r.Message.Header[:len(r.Message.Header)-2]...)
-		}
+		h := wire.OpenHeader(l.stream.scratch[:0], r.Message.Header, nil)
 		h = appendField(h, jsapi.HdrStream, l.stream.name)
 		h = appendField(h, jsapi.HdrSubject, r.Message.Subject)
 		h = appendField(h, jsapi.HdrSeq, strconv.FormatUint(r.Message.Seq, 10))

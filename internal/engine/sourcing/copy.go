@@ -59,20 +59,18 @@ func (s *Source) copy(now int64, command []byte, q *Queue, m *message) []byte {
 // notCopied are the prefixes of headers that were only meant for the other stream.
 var notCopied = []string{jsapi.HdrStreamSource + ":", "Nats-Expected-", "Nats-Batch-"}
 
+func isNotCopied(line []byte) bool {
+	for _, name := range notCopied {
+		if len(line) >= len(name) && string(line[:len(name)]) == name {
+			return true
+		}
+	}
+	return false
+}
+
 // appendHeader appends the header of a message, including where it was copied from.
 func (s *Source) appendHeader(dst, header, subj []byte, seq uint64) []byte {
-	if len(header) == 0 {
-		dst = append(dst, "NATS/1.0\r\n"...)
-	}
-next:
-	for line := range bytes.Lines(bytes.TrimSuffix(header, []byte("\r\n"))) {
-		for _, name := range notCopied {
-			if len(line) >= len(name) && string(line[:len(name)]) == name {
-				continue next
-			}
-		}
-		dst = append(dst, line...)
-	}
+	dst = wire.OpenHeader(dst, header, isNotCopied)
 	name, rest, _ := strings.Cut(s.key, " ")
 	dst = append(append(append(dst, jsapi.HdrStreamSource...), ": "...), name...)
 	dst = strconv.AppendUint(append(dst, ' '), seq, 10)

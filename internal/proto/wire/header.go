@@ -4,41 +4,74 @@ import "bytes"
 
 const version = "NATS/1.0"
 
-// SetField appends header with the field name set to value. The field becomes the last one. If header is empty, a new
-// header block is written.
-func SetField(dst, header []byte, name string, value []byte) []byte {
+// OpenHeader appends header to dst without the empty line that ends it, so that the caller can add fields and then that
+// line. It leaves out the fields for which drop returns true; drop may be nil.
+//
+// Clients may send any bytes as a header, and streams store them. The result is well-formed all the same: it begins
+// with the version, each line ends with CRLF, and no line is empty. Every reader therefore finds the fields that the
+// caller adds, and none finds a field that was dropped.
+func OpenHeader(dst, header []byte, drop func(line []byte) bool) []byte {
 	if len(header) == 0 {
-		dst = append(append(dst, version...), crlf...)
-	} else {
-		dst = appendWithout(dst, header[:len(header)-len(crlf)], name)
+		return append(dst, version+crlf...)
 	}
-	dst = append(append(dst, name...), ": "...)
-	dst = append(append(dst, value...), crlf...)
-	return append(dst, crlf...)
-}
-
-// DropField appends header to dst without the lines of a field.
-func DropField(dst, header []byte, name string) []byte { return appendWithout(dst, header, name) }
-
-// appendWithout appends header without the lines of the field name.
-func appendWithout(dst, header []byte, name string) []byte {
-	for len(header) > 0 {
-		line := header
-		if i := bytes.Index(header, []byte(crlf)); i >= 0 {
-			line = header[:i+len(crlf)]
+	first, rest := cutLine(header)
+	if !hasVersion(first) {
+		if bytes.IndexByte(first, ':') >= 0 { // the header begins with a field
+			rest = header
 		}
-		if header = header[len(line):]; len(line) > len(name) && string(line[:len(name)]) == name && line[len(name)] == ':' {
-			continue
+		first = []byte(version)
+	}
+	dst = append(append(dst, first...), crlf...)
+	for len(rest) > 0 {
+		var line []byte
+		line, rest = cutLine(rest)
+		if len(line) > 0 && (drop == nil || !drop(line)) {
+			dst = append(append(dst, line...), crlf...)
 		}
-		dst = append(dst, line...)
 	}
 	return dst
+}
+
+// cutLine returns the first line of text without its end, and the rest. A line feed alone also ends a line, as it does
+// for streams and for most clients.
+func cutLine(text []byte) (line, rest []byte) {
+	line = text
+	if end := bytes.IndexByte(text, '\n'); end >= 0 {
+		line, rest = text[:end], text[end+1:]
+	}
+	if n := len(line); n > 0 && line[n-1] == '\r' {
+		line = line[:n-1]
+	}
+	return line, rest
+}
+
+func hasVersion(header []byte) bool {
+	return len(header) >= len(version) && string(header[:len(version)]) == version
+}
+
+// openWithout is OpenHeader without the lines of the field name.
+func openWithout(dst, header []byte, name string) []byte {
+	return OpenHeader(dst, header, func(line []byte) bool {
+		return len(line) > len(name) && line[len(name)] == ':' && string(line[:len(name)]) == name
+	})
+}
+
+// SetField appends header with the field name set to value. The field becomes the last one. The result is well-formed,
+// even if header is empty or malformed.
+func SetField(dst, header []byte, name string, value []byte) []byte {
+	dst = append(append(openWithout(dst, header, name), name...), ": "...)
+	return append(append(dst, value...), crlf+crlf...)
+}
+
+// DropField appends header to dst without the lines of a field. The result is well-formed.
+func DropField(dst, header []byte, name string) []byte {
+	return append(openWithout(dst, header, name), crlf...)
 }
 
 // Status returns the code and text of a header block that begins with a status, such as "NATS/1.0 404 No Messages". It
 // returns nil for other blocks.
 func Status(header []byte) []byte {
-	if len(header) <= len(version) || header[len(version)] != ' ' {
+	if len(header) <= len(version) || header[len(version)] != ' ' || !hasVersion(header) {
 		return nil
 	}
 	status, _, _ := bytes.Cut(header[len(version)+1:], []byte(crlf))

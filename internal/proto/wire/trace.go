@@ -59,13 +59,11 @@ func HasTraceParent(header []byte) bool {
 // Fields returns the fields of header that have a name and a value. It returns none if header is a status message.
 func Fields(header []byte) iter.Seq2[string, string] {
 	return func(yield func(name, value string) bool) {
-		rest, ok := strings.CutPrefix(string(header), version+crlf)
-		for ok {
-			var line string
-			if line, rest, ok = strings.Cut(rest, crlf); !ok {
-				return
-			}
-			name, value, _ := strings.Cut(line, ":")
+		rest, ok := bytes.CutPrefix(header, []byte(version+crlf))
+		for ok && bytes.IndexByte(rest, '\n') >= 0 { // a last line without an end may have been cut off
+			var line []byte
+			line, rest = cutLine(rest)
+			name, value, _ := strings.Cut(string(line), ":")
 			if value = strings.Trim(value, " \t"); name != "" && value != "" && !yield(name, value) {
 				return
 			}
