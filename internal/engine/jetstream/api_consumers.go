@@ -95,7 +95,7 @@ func (r *request) setConsumer(s *Stream, q *jsapi.CreateConsumerRequest, unnamed
 		refused = jsapi.CheckConsumer(c, scope)
 	case q.Action == jsapi.CreateOnly:
 		refused = jsapi.CheckConsumer(c, scope)
-		if refused == nil && !jsapi.SameConsumer(c, old.Saved.Config) {
+		if refused == nil && !jsapi.SameConsumer(c, old.Saved.Config.FitTo(scope.Stream)) {
 			refused = jsapi.ErrConsumerAlreadyExists
 		}
 	default:
@@ -174,7 +174,8 @@ func (t *tenant) consumerAction(action string, c *Consumer) {
 func (s *Stream) consumerScope(pedantic bool) *jsapi.ConsumerScope {
 	l, limits := s.engine.limits.Load(), s.tenant.limits.Load().For(s.replica.Machine.Config().Replicas)
 	scope := &jsapi.ConsumerScope{
-		Pedantic: pedantic, Stream: s.replica.Machine.Config(), AckPendingMax: l.AckPending, RequestBatchMax: l.RequestBatch, ConsumersUsual: l.Consumers,
+		Pedantic: pedantic, Clustered: s.engine.shared != nil, Stream: s.replica.Machine.Config(),
+		AckPendingMax: l.AckPending, RequestBatchMax: l.RequestBatch, ConsumersUsual: l.Consumers,
 		Others: func(yield func(*jsapi.ConsumerConfig) bool) {
 			for _, c := range s.replica.Consumers.ByName {
 				if s.leader.making[c.Name] == nil && !yield(c.Saved.Config) {
@@ -200,17 +201,17 @@ func (s *Stream) consumerScope(pedantic bool) *jsapi.ConsumerScope {
 // info describes a consumer to users. It runs in the loop.
 func (c *Consumer) info(answers bool) *jsapi.ConsumerInfo {
 	s := c.stream
-	i := &jsapi.ConsumerInfo{Stream: s.name, Name: c.Name, Created: c.Saved.Created, Cluster: s.clusterOf(c.Saved.Config), Time: time.Now().UTC()}
+	config := c.Saved.Config.FitTo(s.replica.Machine.Config())
+	i := &jsapi.ConsumerInfo{Stream: s.name, Name: c.Name, Created: c.Saved.Created, Cluster: s.clusterOf(config), Time: time.Now().UTC()}
 	c.dispatch.Keep(s.tenant.listens)
 	c.dispatch.Info(s.now(), s.replica.Store, i)
-	config := *c.Saved.Config
 	if answers {
 		config.Metadata = jsapi.AnswerMetadata(config.Metadata, s.engine.o.Version)
 	}
 	if c.Saved.Unnamed {
 		config.Name = ""
 	}
-	i.Config = &config
+	i.Config = config
 	return i
 }
 

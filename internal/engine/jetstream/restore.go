@@ -368,7 +368,7 @@ func (in *restoring) Removed(first, last uint64) error { return in.to.Remove(fir
 
 // Consumer implements archive.Handler. The consumer's configuration is checked like a client's request.
 func (in *restoring) Consumer(c *archive.Consumer) error {
-	config := c.Config
+	config := c.Config.FitTo(in.entry.Config)
 	if config.Name == "" {
 		config.Name = c.Name
 	}

@@ -87,9 +87,6 @@ func CheckConsumer(c *ConsumerConfig, scope *ConsumerScope) *Error {
 	if c.InactiveThreshold == 0 && c.Durable == "" {
 		c.InactiveThreshold = inactiveDefault
 	}
-	if c.Replicas == 0 && c.Durable == "" && scope.Clustered && scope.Stream.Retention == RetainLimits {
-		c.Replicas = 1 // its creator notices if it is lost
-	}
 	return consumerCount(c, scope)
 }
 
@@ -274,6 +271,16 @@ func consumerReplicas(c *ConsumerConfig, scope *ConsumerScope) *Error {
 		return ErrConsumerReplicasShouldMatchStream
 	}
 	return nil
+}
+
+// FitTo returns a copy of c whose number of replicas is valid for the stream, which may have been scaled or have got
+// another retention since the consumer was created.
+func (c *ConsumerConfig) FitTo(stream *StreamConfig) *ConsumerConfig {
+	fitted := *c
+	if c.Replicas > stream.Replicas || c.Replicas > 0 && stream.Retention != RetainLimits {
+		fitted.Replicas = stream.Replicas
+	}
+	return &fitted
 }
 
 func consumerTexts(c *ConsumerConfig, _ *ConsumerScope) *Error {

@@ -266,7 +266,7 @@ func TestAccountLimits(t *testing.T) {
 	few.Others = values(consumers)
 	for name, want := range map[string]*Error{"a": nil, "b": nil} {
 		c := &ConsumerConfig{Name: name, AckPolicy: AckExplicit}
-		if err := CheckConsumer(c, few); err != want || c.MaxAckPending != 10 || c.Replicas != 1 {
+		if err := CheckConsumer(c, few); err != want || c.MaxAckPending != 10 || c.Replicas != 0 {
 			t.Errorf("%s: %v, %+v", name, err, c)
 		}
 		consumers[name] = c
