@@ -180,6 +180,18 @@ func (r *Result) addQueue(s *Sub) {
 	}
 }
 
+// HasLiteral reports whether there is a subscription to exactly subj in the given queue group, or without a group if
+// queue is empty. Subscriptions with wildcards do not count, nor do the return paths of replies.
+func (t *Table) HasLiteral(subj, queue string) bool {
+	name := []byte(subj)
+	for s := (*Sub)(t.literals.Find(uint32(Hash(name)), name)); s != nil; s = s.next.Load() {
+		if s.Queue() == queue && s.Kind != forward.Return {
+			return true
+		}
+	}
+	return false
+}
+
 // Match fills r with the subscriptions that match subj. None matches a subject with an empty token.
 func (t *Table) Match(subj []byte, r *Result) { t.match(subj, Hash(subj), r) }
 

@@ -5,7 +5,6 @@ import (
 
 	"dunlin/internal/core/account"
 	"dunlin/internal/core/consumer"
-	"dunlin/internal/core/sublist"
 	"dunlin/internal/engine/replica"
 	"dunlin/internal/proto/jsapi"
 )
@@ -118,14 +117,8 @@ func (c *Consumer) listen() {
 // bind finds out whether a client subscribes to the deliver subject.
 func (c *Consumer) bind(now int64) {
 	if to := c.Saved.Config.DeliverSubject; to != "" {
-		var r sublist.Result
-		c.stream.tenant.account.Subs.Match([]byte(to), &r)
-		if group := c.Saved.Config.DeliverGroup; group != "" {
-			c.bound = r.Group(group) != nil
-		} else {
-			_, api := jsapi.ParseAddress(to) // streams may not send API requests
-			c.bound = !api && !r.Empty()
-		}
+		_, api := jsapi.ParseAddress(to) // streams may not send API requests
+		c.bound = !api && c.stream.tenant.hasReceiver(to, c.Saved.Config.DeliverGroup)
 		c.dispatch.Bind(now, c.bound)
 	}
 	c.wake()

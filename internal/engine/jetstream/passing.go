@@ -81,7 +81,7 @@ func (l *leader) tellOrphans() {
 }
 
 func (l *leader) notifyMissed(to string) {
-	if w := l.orphans[to]; w != nil && l.stream.tenant.listens(to) {
+	if w := l.orphans[to]; w != nil && l.stream.tenant.hasReceiver(to, "") {
 		missed := consumer.Missed()
 		l.stream.status([]byte(to), &missed)
 		w.Stop()

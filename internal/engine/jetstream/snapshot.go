@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"dunlin/internal/core/stream"
-	"dunlin/internal/core/sublist"
 	"dunlin/internal/engine/archive"
 	"dunlin/internal/engine/local"
 	"dunlin/internal/proto/jsapi"
@@ -96,7 +95,8 @@ func (r *request) beginSnapshot(s *Stream, q *jsapi.SnapshotRequest) {
 	var consumers []*archive.Consumer
 	if !q.NoConsumers {
 		for _, c := range s.leader.visible() {
-			consumers = append(consumers, &archive.Consumer{Name: c.Name, Config: c.Saved.Config, Positions: c.dispatch.Positions()})
+			config := c.Saved.Config.FitTo(&info.Config)
+			consumers = append(consumers, &archive.Consumer{Name: c.Name, Config: config, Positions: c.dispatch.Positions()})
 		}
 	}
 	listens := make(chan struct{}, 1)
@@ -130,14 +130,8 @@ func (r *request) beginSnapshot(s *Stream, q *jsapi.SnapshotRequest) {
 // awaitClient waits until the client subscribes to the subject of the chunks itself. The wildcard subscription for its
 // replies may match that, too, but then the first chunks would be lost.
 func (b *backup) awaitClient(ctx context.Context, listens <-chan struct{}) {
-	var found sublist.Result
-	b.stream.tenant.account.Subs.Match([]byte(b.to), &found)
-	for _, list := range [...][]*sublist.Sub{found.Plain, found.Peers, found.Beyond} {
-		for _, sub := range list {
-			if sub.Subject() == b.to {
-				return
-			}
-		}
+	if b.stream.tenant.account.Subs.HasLiteral(b.to, "") {
+		return
 	}
 	wait := time.NewTimer(interestWait)
 	defer wait.Stop()
