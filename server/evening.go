@@ -30,7 +30,9 @@ func (s *Server) startEvening(*Options) error {
 // evensOut reports whether the server sends clients to others of its cluster, and accepts theirs. Behind a proxy whose
 // address is not configured, it does not know how clients reach it.
 func (s *Server) evensOut(o *Options) bool {
-	return s.cluster != nil && !o.Cluster.KeepClients && !o.Cluster.NoAdvertise && (!o.ProxyProtocol || o.ClientAdvertise != "") && !s.LameDuck()
+	enabled := o.Cluster.BalanceClients && !o.Cluster.KeepClients
+	reachable := !o.Cluster.NoAdvertise && (!o.ProxyProtocol || o.ClientAdvertise != "")
+	return s.cluster != nil && enabled && reachable && !s.LameDuck()
 }
 
 // nearlyFull reports whether a server with this many clients should receive none from others.

@@ -35,7 +35,7 @@ func (g *grown) add(t *testing.T, port int) *server.Server {
 func (g *grown) addWith(t *testing.T, o *server.Options) *server.Server {
 	t.Helper()
 	o.ServerName, o.HTTPHost, o.HTTPPort = fmt.Sprint("n", len(*g)+1), "127.0.0.1", -1
-	o.Cluster = server.Cluster{Name: "C", Host: "127.0.0.1", Port: -1}
+	o.Cluster = server.Cluster{Name: "C", Host: "127.0.0.1", Port: -1, BalanceClients: true}
 	for _, s := range *g {
 		o.Cluster.Routes = append(o.Cluster.Routes, &url.URL{Scheme: "nats", Host: s.ClusterAddr().String()})
 	}
@@ -221,7 +221,7 @@ func TestNearlyFullServersSendClients(t *testing.T) {
 func TestBalanceClientsByReload(t *testing.T) {
 	o := servertest.Local(&server.Options{ServerName: "n1"})
 	o.Auth.Users = []*server.User{{Name: "admin", Password: "admin", Account: "$SYS"}}
-	o.Cluster = server.Cluster{Name: "C", Host: "127.0.0.1", Port: -1}
+	o.Cluster = server.Cluster{Name: "C", Host: "127.0.0.1", Port: -1, BalanceClients: true}
 	s := servertest.Run(t, o)
 	nc, err := nats.Connect(s.ClientURL(), nats.UserInfo("admin", "admin"))
 	if err != nil {

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -47,8 +48,12 @@ func TestClientsSpread(t *testing.T) {
 	if *spread == 0 {
 		t.Skip("needs many clients and minutes: make spread")
 	}
-	servers := []*running{joins(t, "-m", "-1")}
-	join := func() *running { return joins(t, "-m", "-1", "--routes", servers[0].ports.Cluster[0]) }
+	conf := filepath.Join(t.TempDir(), "balance.conf")
+	if err := os.WriteFile(conf, []byte("cluster { balance_clients: true }\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	servers := []*running{joins(t, "-c", conf, "-m", "-1")}
+	join := func() *running { return joins(t, "-c", conf, "-m", "-1", "--routes", servers[0].ports.Cluster[0]) }
 	servers = append(servers, join(), join())
 	var crowds []func() crowd
 	for left := *spread; left > 0; left -= clientsMax {

@@ -82,7 +82,7 @@ var serverChecks = []check{
 		})},
 	{"connections-uneven", Warning, "Clients are spread unevenly over a cluster",
 		"One server does most of the work, and many clients reconnect at once when it stops.",
-		"Balancing evens that out within a minute: check that balance_clients is on and no_advertise is off. Clients that are always busy stay where they are, so give them the addresses of all servers.", unevenConnections},
+		"Give clients the addresses of all servers. If your clients can reconnect, set balance_clients: true in the cluster block of every server, with no_advertise off: idle clients then move within a minute.", unevenConnections},
 }
 
 // byCluster groups the servers that are in one.

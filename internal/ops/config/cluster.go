@@ -40,7 +40,10 @@ type Cluster struct {
 
 	Advertise   string // "host" or "host:port" that other servers are told
 	NoAdvertise bool   // clients are not told of other servers
-	KeepClients bool   // they are not sent to servers that have fewer
+	// BalanceClients moves idle clients to servers of the cluster that have fewer. They have to reconnect for that.
+	BalanceClients bool
+	// KeepClients overrides BalanceClients: no client is moved, which is also the default.
+	KeepClients bool
 	// ConnectRetries is how often a server that was learnt from another one
 	// is tried again; configured routes are tried for ever.
 	ConnectRetries int

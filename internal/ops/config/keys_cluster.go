@@ -29,7 +29,7 @@ var clusterKeys = schema{title: "cluster", keys: []*key{
 		close: closeLinkTLS(func(ctx any) **tlsconf.Options { return &ctx.(*Cluster).TLS })},
 	{name: "cluster_advertise", alias: []string{"advertise"}, takes: tStr, doc: "Address that the server announces to other servers instead of the one it listens on.", bind: in(func(c *Cluster) any { return &c.Advertise })},
 	{name: "no_advertise", takes: tBool, def: "false", doc: "Do not announce other servers to clients.", bind: in(func(c *Cluster) any { return &c.NoAdvertise })},
-	{name: "balance_clients", takes: tBool, def: "true", doc: "Move idle clients to servers of the cluster that have fewer, until all have about the same number.", set: setIn(func(_ *reader, c *Cluster, v *conflang.Value) { c.KeepClients = !v.Bool })},
+	{name: "balance_clients", takes: tBool, def: "false", doc: "Move idle clients to servers of the cluster that have fewer, until all have about the same number. Clients miss messages while they reconnect.", bind: in(func(c *Cluster) any { return &c.BalanceClients })},
 	{name: "connect_retries", takes: tInt, def: "0", doc: "Retries at intervals of a second for a server discovered through another one. Then the intervals grow, and the server gives up after an hour. It never gives up on servers in routes.", bind: in(func(c *Cluster) any { return &c.ConnectRetries })},
 	{name: "connect_backoff", takes: tBool, def: "false", doc: "Wait longer after each failed attempt, up to 30 seconds.", bind: in(func(c *Cluster) any { return &c.ConnectBackoff })},
 	{name: "permissions", takes: tMap, inner: &routePermissionKeys, doc: "Which subjects cross routes.",
