@@ -32,6 +32,11 @@
 // of them know. Every ten seconds, each server reports which groups it leads, for followers that are asleep but should
 // not be.
 //
+// # Elections
+//
+// Nobody interrupts an election for a second or two, plus the time that its own disk needs. That time doubles with each
+// election that fails, so distant servers and slow disks delay a leader, but do not prevent one.
+//
 // # Concurrency
 //
 // A [Group] belongs to one goroutine at a time. Any goroutine may call a [Log], which calls its owner under its lock.

@@ -38,7 +38,7 @@ const (
 // is a leader.
 func (l *Log) Campaign(ctx context.Context) {
 	for wait := campaignFirst; wait < campaignLast && l.Leader() == 0; wait *= 2 {
-		l.step(func() (Effects, error) { return l.group.step(l.group.raft.Campaign) })
+		l.step(func() (Effects, error) { return l.group.Campaign() })
 		pause := time.NewTimer(wait)
 		select {
 		case <-ctx.Done():

@@ -55,6 +55,7 @@ type Group struct {
 	quiet   int // ticks since something last happened
 	turn    int // ticks until it campaigns, because the leader is gone; 0: normal elections
 	storing int // writes that are not synced yet
+	backoff backoff
 }
 
 // Effects are the results of a call. They have to be carried out in this order: store, send, apply.
@@ -171,7 +172,7 @@ func (g *Group) Tick() (Effects, error) {
 		if err := g.passTime(); err != nil {
 			return err
 		}
-		if g.asleep = g.rests(); g.asleep {
+		if g.asleep = g.rests(); g.asleep || g.skipsTick() {
 			return nil
 		}
 		g.raft.Tick()
@@ -204,7 +205,7 @@ func (g *Group) Leader() Node { return Node(g.raft.BasicStatus().Lead) }
 
 // collect converts the requests of Raft into effects.
 func (g *Group) collect(e *Effects) error {
-	ready := g.raft.Ready()
+	ready, termBefore := g.raft.Ready(), g.log.saved.Vote.Term
 	for _, m := range ready.Messages {
 		switch m.GetTo() {
 		case raft.LocalAppendThread:
@@ -233,6 +234,7 @@ func (g *Group) collect(e *Effects) error {
 	e.Reads = ready.ReadStates
 	status := g.raft.BasicStatus()
 	g.leads, g.leader = status.RaftState == raft.StateLeader, Node(status.Lead)
+	g.noteElection(&status, status.GetTerm() > termBefore)
 	switch term := status.GetTerm(); {
 	case !g.leads && g.ready != 0:
 		g.ready, e.Leads = 0, new(uint64)

@@ -14,7 +14,7 @@ const (
 	leaderQuiet   = 5                 // until a leader sleeps: by then, its heartbeats have told all followers what is committed
 	followerQuiet = electionTicks - 2 // without hearing from the leader, until a follower sleeps
 	turnTicks     = 4                 // from one replica's turn to become leader to the next one's
-	againTicks    = 3                 // until it tries again, because others may notice later that the leader is gone
+	againTicks    = 3                 // until it repeats its pre-vote, because others may notice later that the leader is gone
 )
 
 // Asleep reports whether the group needs no ticks. Any call may wake it.
@@ -48,6 +48,9 @@ func (g *Group) rests() bool {
 // passTime does the part of a tick that Raft itself does not handle.
 func (g *Group) passTime() error {
 	g.quiet++
+	if g.turn == 0 && g.splitVote() {
+		g.takeTurn(0)
+	}
 	if g.turn > 0 {
 		if g.Leader() != 0 {
 			g.turn = 0
@@ -62,7 +65,10 @@ func (g *Group) passTime() error {
 // noteMessage wakes the group, unless the message is just an answer to one of its own.
 func (g *Group) noteMessage(m *pb.Message) error {
 	switch m.GetType() {
-	case pb.MsgHeartbeatResp, pb.MsgAppResp, pb.MsgVoteResp, pb.MsgPreVoteResp, pb.MsgReadIndexResp:
+	case pb.MsgHeartbeatResp, pb.MsgAppResp, pb.MsgPreVoteResp, pb.MsgReadIndexResp:
+		return nil
+	case pb.MsgVoteResp:
+		g.noteAnswer(m)
 		return nil
 	case pb.MsgVote, pb.MsgPreVote:
 		if g.wake(); Node(m.GetFrom()) == g.Leader() { // the leader has restarted
@@ -84,14 +90,20 @@ func (g *Group) Lost(n Node, after int) (Effects, error) {
 			return nil
 		}
 		g.wake()
-		g.turn = 1 + after
-		for _, other := range g.members.Voters {
-			if other < g.self && other != n && g.up(other) {
-				g.turn += turnTicks
-			}
-		}
+		g.takeTurn(n)
+		g.turn += after
 		return g.raft.ForgetLeader()
 	})
+}
+
+// takeTurn schedules a campaign, after those of the voters with smaller numbers, except for one that is gone.
+func (g *Group) takeTurn(gone Node) {
+	g.turn = 1
+	for _, other := range g.members.Voters {
+		if other < g.self && other != gone && g.up(other) {
+			g.turn += turnTicks
+		}
+	}
 }
 
 // Back reports that the server of another replica is up again. The replica may be missing entries.

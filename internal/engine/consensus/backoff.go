@@ -1,0 +1,81 @@
+package consensus
+
+import (
+	"slices"
+
+	"go.etcd.io/raft/v3"
+	pb "go.etcd.io/raft/v3/raftpb"
+)
+
+// slowdownMax limits the back-off: an election gets at most 8 to 16 seconds.
+const slowdownMax = 8
+
+// backoff gives elections the time that they need. Votes take a round trip and a sync, and any member that asks for
+// votes again in the meantime cancels the election. So the first election gets Raft's usual time-out, and each further
+// one twice as long as the one before. All members count the same terms, and therefore back off together.
+//
+// Pre-votes do not count: they cancel nothing while there is no election, so a group that has been without a majority
+// for long elects a leader as quickly as any other.
+type backoff struct {
+	voting   bool   // an election has begun, and this member has neither seen its winner nor given up on it
+	slowdown int    // ticks per tick of Raft while voting; 0 if there was no election since a leader last committed
+	skipped  int    // ticks since the last one of Raft
+	answered []Node // the voters that have answered this member's request for votes
+}
+
+// noteElection follows the progress of elections. newTerm reports that the term has risen in this step.
+func (g *Group) noteElection(status *raft.BasicStatus, newTerm bool) {
+	b := &g.backoff
+	switch {
+	case status.Lead != 0:
+		b.voting = false
+		if g.log.applied.Term == status.GetTerm() { // a leader that is deposed before it commits counts as a failure
+			b.slowdown = 0
+		}
+	case status.RaftState == raft.StatePreCandidate:
+		b.voting = false
+	case newTerm:
+		*b = backoff{voting: true, slowdown: min(max(1, 2*b.slowdown), slowdownMax)}
+		g.turn = 0 // a turn would interrupt this election
+	}
+}
+
+// noteAnswer records a voter's answer in the current election.
+func (g *Group) noteAnswer(m *pb.Message) {
+	b, from := &g.backoff, Node(m.GetFrom())
+	if b.voting && m.GetTerm() == g.log.saved.Vote.Term && !slices.Contains(b.answered, from) {
+		b.answered = append(b.answered, from)
+	}
+}
+
+// splitVote reports whether this member cannot win the first election, because all voters that are up have answered.
+// There is nothing to wait for then. After later elections the candidates wait anyway, or they might collide for ever.
+func (g *Group) splitVote() bool {
+	b := &g.backoff
+	awaited := func(n Node) bool { return n != g.self && g.up(n) && !slices.Contains(b.answered, n) }
+	return b.voting && b.slowdown == 1 && g.storing == 0 && len(b.answered) > 0 && !slices.ContainsFunc(g.members.Voters, awaited)
+}
+
+// skipsTick reports whether a tick is withheld from Raft, because an election needs more time. The time that this
+// server's own disk takes does not count at all.
+func (g *Group) skipsTick() bool {
+	b := &g.backoff
+	switch {
+	case !b.voting:
+		return false
+	case g.storing > 0:
+		return true
+	}
+	b.skipped = (b.skipped + 1) % b.slowdown
+	return b.skipped != 0
+}
+
+// Campaign asks the other members for their votes, unless there is a leader or an election is in progress.
+func (g *Group) Campaign() (Effects, error) {
+	return g.step(func() error {
+		if g.backoff.voting || g.Leader() != 0 {
+			return nil
+		}
+		return g.raft.Campaign()
+	})
+}
