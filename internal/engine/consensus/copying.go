@@ -115,6 +115,7 @@ func (l *Log) suspend(at journal.Position) (done, needed bool, err error) {
 	}
 	l.stopped, l.suspended = true, true
 	l.noReads()
+	l.group.log.tail.release()
 	return true, true, nil
 }
 

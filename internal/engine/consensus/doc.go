@@ -1,7 +1,8 @@
 // Package consensus makes several servers agree on the order of a log's commands. It gives go.etcd.io/raft the
 // interface that a replica needs: a log that tells it to lead, to follow, and to apply commands.
 //
-// Owns: Raft groups, what each must not forget before it answers, and entries that are likely to be read again.
+// Owns: Raft groups, what each must not forget before it answers, and entries that are likely to be read again,
+// within one [Budget] for the server.
 //
 // Does not own: the meaning of a command, the disk (a [Disk]: engine/journal), connections between servers, which
 // servers have a log.

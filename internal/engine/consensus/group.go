@@ -82,9 +82,9 @@ var ErrNotLeader = errors.New("this server does not lead the group")
 
 // Open begins to take part in a group, with what the disk has of it. up reports whether the server of another replica
 // is up.
-func Open(saved Saved, disk Disk, up func(Node) bool, logger *slog.Logger) (g *Group, err error) {
+func Open(saved Saved, disk Disk, budget *Budget, up func(Node) bool, logger *slog.Logger) (g *Group, err error) {
 	defer contain(&err)
-	g = &Group{self: saved.Self, log: newLog(disk, saved), members: saved.Members, up: up}
+	g = &Group{self: saved.Self, log: newLog(disk, saved, budget), members: saved.Members, up: up}
 	g.raft, err = raft.NewRawNode(&raft.Config{
 		ID: uint64(saved.Self), Applied: saved.Applied.Index, Storage: g.log, Logger: raftLogger{logger},
 		ElectionTick: electionTicks, HeartbeatTick: 1, AsyncStorageWrites: true, PreVote: true, CheckQuorum: true, StepDownOnRemoval: true,
@@ -172,7 +172,9 @@ func (g *Group) Tick() (Effects, error) {
 		if err := g.passTime(); err != nil {
 			return err
 		}
-		if g.asleep = g.rests(); g.asleep || g.skipsTick() {
+		g.asleep = g.rests()
+		g.shrinkTail()
+		if g.asleep || g.skipsTick() {
 			return nil
 		}
 		g.raft.Tick()

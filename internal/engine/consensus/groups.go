@@ -42,7 +42,8 @@ type Groups struct {
 	up    map[Node]int // the servers that are up, and how many of their audits are missing
 	news  []news       // that the groups do not know yet
 
-	full atomic.Bool // the journal refuses messages
+	full   atomic.Bool // the journal refuses messages
+	budget Budget
 }
 
 // New starts the clock.
@@ -182,7 +183,7 @@ func (gs *Groups) Open(id journal.ID, saved Saved, owner Owner) (*Log, error) {
 		return nil, err
 	}
 	l.disk = &journalDisk{gs.o.Journal, id, saved.Applied, fresh}
-	if l.group, err = Open(saved, l.disk, l.isUp, gs.o.Log); err != nil {
+	if l.group, err = Open(saved, l.disk, &gs.budget, l.isUp, gs.o.Log); err != nil {
 		l.journal.Leave()
 		return nil, err
 	}
@@ -332,6 +333,7 @@ func (l *Log) stop() {
 	l.mu.Lock()
 	l.stopped = true
 	l.noReads()
+	l.group.log.tail.release()
 	l.mu.Unlock()
 	l.groups.mu.Lock()
 	defer l.groups.mu.Unlock()

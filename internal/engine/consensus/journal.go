@@ -46,6 +46,9 @@ func (d *journalDisk) Term(index uint64) (uint64, error) {
 	if term := d.journal.Term(d.id, index); term != 0 {
 		return term, nil
 	}
+	if index == d.applied.Index && d.applied.Term != 0 { // released, but a follower may continue from it
+		return d.applied.Term, nil
+	}
 	return 0, raft.ErrCompacted
 }
 

@@ -7,10 +7,6 @@ import (
 	"dunlin/internal/engine/journal"
 )
 
-// tailBytes of a group's last entries stay in memory, because followers and the state machine read them soon after they
-// are stored.
-const tailBytes = 4 << 20
-
 // log is the disk as Raft sees it. Raft itself remembers what is stored but not synced yet.
 type log struct {
 	disk   Disk
@@ -19,12 +15,11 @@ type log struct {
 	last   journal.Position
 	// applied is the last entry that was applied. The disk may have forgotten it, but the leader continues from there.
 	applied journal.Position
-	tail    []*pb.Entry // the last ones, without a gap
-	bytes   int         // of their bodies
+	tail    tail
 }
 
-func newLog(disk Disk, saved Saved) *log {
-	l := &log{disk: disk, saved: saved, applied: saved.Applied}
+func newLog(disk Disk, saved Saved, budget *Budget) *log {
+	l := &log{disk: disk, saved: saved, applied: saved.Applied, tail: tail{budget: budget}}
 	l.before, l.last = disk.Bounds()
 	return l
 }
@@ -34,30 +29,12 @@ func (l *log) stored(entries []*pb.Entry) {
 	if len(entries) == 0 {
 		return
 	}
-	first := entries[0].GetIndex()
-	if n := len(l.tail); n > 0 {
-		if from := l.tail[0].GetIndex(); first < from || first > from+uint64(n) {
-			l.tail, l.bytes = nil, 0
-		} else {
-			for _, e := range l.tail[first-from:] {
-				l.bytes -= len(e.GetData())
-			}
-			l.tail = l.tail[:first-from]
-		}
-	}
-	for _, e := range entries {
-		l.bytes += len(e.GetData())
-	}
-	l.tail = append(l.tail, entries...)
-	drop := 0
-	for ; l.bytes > tailBytes && drop < len(l.tail)-1; drop++ {
-		l.bytes -= len(l.tail[drop].GetData())
-	}
-	if drop > 0 {
-		l.tail = append([]*pb.Entry(nil), l.tail[drop:]...)
-	}
-	last := entries[len(entries)-1]
-	l.last = journal.Position{Index: last.GetIndex(), Term: last.GetTerm()}
+	l.tail.add(entries, l.applied.Index)
+	l.last = position(entries[len(entries)-1])
+}
+
+func position(e *pb.Entry) journal.Position {
+	return journal.Position{Index: e.GetIndex(), Term: e.GetTerm()}
 }
 
 // InitialState implements raft.Storage.
@@ -72,16 +49,8 @@ func (l *log) Entries(from, to, most uint64) ([]*pb.Entry, error) {
 	if from <= l.before.Index {
 		return nil, raft.ErrCompacted
 	}
-	if len(l.tail) > 0 && from >= l.tail[0].GetIndex() {
-		first := l.tail[0].GetIndex()
-		list := l.tail[from-first : to-first]
-		size, n := uint64(0), 0
-		for ; n < len(list); n++ {
-			if size += uint64(len(list[n].GetData())); n > 0 && size > most {
-				break
-			}
-		}
-		return list[:n:n], nil
+	if list := l.tail.read(from, to, most); list != nil {
+		return list, nil
 	}
 	read, err := l.disk.Read(from, to, int(min(most, 1<<30)))
 	if err != nil {
@@ -107,8 +76,9 @@ func (l *log) Term(index uint64) (uint64, error) {
 		return 0, raft.ErrCompacted
 	case index > l.last.Index:
 		return 0, raft.ErrUnavailable
-	case len(l.tail) > 0 && index >= l.tail[0].GetIndex():
-		return l.tail[index-l.tail[0].GetIndex()].GetTerm(), nil
+	}
+	if term := l.tail.term(index); term != 0 {
+		return term, nil
 	}
 	return l.disk.Term(index)
 }
@@ -140,7 +110,7 @@ func toRaft(kind journal.Kind, body []byte) []byte {
 }
 
 func toDisk(e *pb.Entry) Entry {
-	at := journal.Position{Index: e.GetIndex(), Term: e.GetTerm()}
+	at := position(e)
 	if e.GetType() == pb.EntryConfChangeV2 {
 		return Entry{At: at, Kind: kindMembers, Body: e.GetData()}
 	}

@@ -52,6 +52,7 @@ type server struct {
 	group   *Group // nil while it is not running
 	gone    bool   // removed and deleted
 	disk    memory
+	budget  *Budget
 	queue   []write
 	applied journal.Position
 	saved   journal.Position // at the last checkpoint
@@ -151,8 +152,12 @@ func (w *world) add() *server {
 func (s *server) start() {
 	s.members[0] = s.members[1]
 	saved := Saved{Self: s.self, Members: s.members[1], Applied: s.saved, Vote: s.disk.vote}
+	s.budget = new(Budget)
+	if s.starts%3 == 2 { // other groups have used it up
+		s.budget.used.Store(budgetBytes)
+	}
 	var err error
-	if s.group, err = Open(saved, &s.disk, func(n Node) bool { return s.up[n] > 0 }, slog.New(slog.DiscardHandler)); err != nil {
+	if s.group, err = Open(saved, &s.disk, s.budget, func(n Node) bool { return s.up[n] > 0 }, slog.New(slog.DiscardHandler)); err != nil {
 		s.w.t.Fatal(err)
 	}
 	s.applied, s.state, s.leads = s.saved, slices.Clone(s.saves), false

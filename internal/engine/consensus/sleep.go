@@ -111,6 +111,7 @@ func (g *Group) Back(n Node) {
 	if g.leads && g.members.Has(n) {
 		g.wake()
 	}
+	g.shrinkTail()
 }
 
 // Doubt wakes a sleeping group whose leader turns out not to lead it.
