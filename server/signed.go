@@ -22,8 +22,7 @@ import (
 
 // signed are the accounts of operator mode.
 type signed struct {
-	dir   *directory.Directory // nil without an operator
-	named named
+	dir *directory.Directory // nil without an operator
 
 	mu     sync.RWMutex
 	byID   map[string]*config.Signed // in force
@@ -54,7 +53,7 @@ func (s *Server) initSigned(opts *Options) error {
 	}
 	s.signed.byID, s.signed.timers = make(map[string]*config.Signed), make(map[string]*time.Timer)
 	s.signed.dir = directory.New(c, (*signedHost)(s), s.group, s.log)
-	s.tenants.named = s.loadNamed
+	s.tenants.loader = s.signed.dir
 	return nil
 }
 
@@ -138,15 +137,8 @@ const cacheMax = 1000
 
 // startSigned loads the system account, whose users must be able to log in even when nobody else can.
 func (s *Server) startSigned(opts *Options) error {
-	s.group.Go("drop unused accounts", func(ctx context.Context) {
-		s.signed.dir.Sweep(ctx, func(id string) bool {
-			if c := s.signed.dir.Current(id); c != nil && c.Authorization.IsEnabled() {
-				return true // its service may have let in users of other accounts
-			}
-			a := s.tenants.get(id)
-			return a != nil && (a.IsSystem || a.Connections() > 0 || a.Streams() != nil || s.leaves != nil && s.leaves.In(a) > 0)
-		})
-	})
+	s.group.Go("drop unused accounts", func(ctx context.Context) { s.signed.dir.Sweep(ctx, s.accountUsed) })
+	s.group.Go("retry accounts of other servers", func(ctx context.Context) { s.signed.dir.Retry(ctx, s.peersWant) })
 	s.group.Go("verify accounts", s.verifyPreload)
 	if opts.Operator.Resolver.Type == config.ResolverNone || opts.SystemAccount == "" || opts.SystemAccount == account.System {
 		return nil
@@ -155,6 +147,15 @@ func (s *Server) startSigned(opts *Options) error {
 		s.log.Warn("The JWT of the system account is missing, and none of its users can log in: " + err.Error())
 	}
 	return nil
+}
+
+// accountUsed reports whether an account has to stay loaded.
+func (s *Server) accountUsed(id string) bool {
+	if c := s.signed.dir.Current(id); c != nil && c.Authorization.IsEnabled() {
+		return true // its service may have let in users of other accounts
+	}
+	a := s.tenants.get(id)
+	return a != nil && (a.IsSystem || a.Connections() > 0 || a.Streams() != nil || s.leaves != nil && s.leaves.In(a) > 0 || s.peersWant(id))
 }
 
 // verifyPreload reports configured JWTs that nobody could use, before somebody tries to.

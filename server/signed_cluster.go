@@ -2,53 +2,20 @@ package server
 
 import (
 	"context"
-	"sync"
 	"time"
-
-	"github.com/nats-io/nkeys"
 
 	"dunlin/internal/core/sublist"
 )
 
-// named are accounts that other servers have named, and that still have to be loaded here.
-type named struct {
-	mu   sync.Mutex
-	ids  []string
-	busy bool
-}
-
-// loadNamed loads an account that another server has named, if this server may have to serve its streams: a single
-// server answers API calls for all.
-func (s *Server) loadNamed(id string) {
-	o, n := s.opts.Load(), &s.signed.named
-	if !o.JetStream || !nkeys.IsValidPublicAccountKey(id) {
-		return
+// peersWant reports whether a route, gateway or leaf node has interest in an account, loaded or not.
+func (s *Server) peersWant(id string) (wanted bool) {
+	if a := s.tenants.known(id); a != nil {
+		a.Subs.All(func(sub *sublist.Sub) bool {
+			wanted = !sub.Kind.Local()
+			return !wanted
+		})
 	}
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.ids = append(n.ids, id)
-	if !n.busy {
-		n.busy = s.group.Go("load accounts of other servers", s.loadAllNamed)
-	}
-}
-
-func (s *Server) loadAllNamed(ctx context.Context) {
-	n := &s.signed.named
-	for {
-		n.mu.Lock()
-		ids := n.ids
-		n.ids = nil
-		n.busy = len(ids) > 0
-		n.mu.Unlock()
-		if len(ids) == 0 {
-			return
-		}
-		for _, id := range ids {
-			if err := s.signed.dir.Load(ctx, id); err != nil {
-				s.log.Debug("An account that another server has is not loaded: " + err.Error())
-			}
-		}
-	}
+	return wanted
 }
 
 // streamsWait is how long the first client of an account waits for other servers to load the account, too.

@@ -3,6 +3,8 @@ package server
 import (
 	"sync"
 
+	"github.com/nats-io/nkeys"
+
 	"dunlin/internal/core/account"
 	"dunlin/internal/core/interest"
 	"dunlin/internal/peer/cluster"
@@ -21,8 +23,8 @@ type tenants struct {
 	servers neighbours
 	// tracer publishes the traces of messages in all accounts.
 	tracer account.Tracer
-	// named, unless nil, is called for an account that another server has named and that is not in force here.
-	named func(name string)
+	// loader loads the accounts that other servers name; nil without an operator.
+	loader account.Loader
 	// distant measures services together with other servers; nil if that is not possible.
 	distant account.Distant
 	edges   account.Edges
@@ -45,6 +47,13 @@ func (t *tenants) get(name string) *account.Account {
 	return nil
 }
 
+// known returns an account even if it is gone; nil if it has never been in force or named by another server.
+func (t *tenants) known(name string) *account.Account {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	return t.byName[name]
+}
+
 // ensure returns the account with that name, creating it if necessary. Which account is the system account never
 // changes while the server is running.
 func (t *tenants) ensure(name string, system bool) *account.Account {
@@ -63,6 +72,9 @@ func (t *tenants) ensure(name string, system bool) *account.Account {
 func (t *tenants) make(name string) *account.Account {
 	a := account.New(name)
 	a.Tracer, a.Distant = t.tracer, t.distant
+	if t.loader != nil && nkeys.IsValidPublicAccountKey(name) {
+		a.Loader = t.loader
+	}
 	if t.servers.cluster != nil {
 		a.Interest, a.Servers = new(interest.Ledger), &t.servers
 	}
@@ -92,7 +104,7 @@ func (t *tenants) heardOf(name string) *account.Account {
 	t.mu.Lock()
 	a := t.byName[name]
 	most := foreignMax
-	if t.named != nil {
+	if t.loader != nil {
 		most = foreignSignedMax
 	}
 	fresh := a == nil && t.foreign < most
@@ -102,8 +114,8 @@ func (t *tenants) heardOf(name string) *account.Account {
 		a.SetGone(true)
 	}
 	t.mu.Unlock()
-	if fresh && t.named != nil {
-		t.named(name)
+	if a != nil {
+		a.Demand()
 	}
 	return a
 }

@@ -59,6 +59,8 @@ type Account struct {
 	Tracer Tracer
 	// Distant is nil if there is no other server to share measurements with.
 	Distant Distant
+	// Loader is nil unless the account is loaded on demand, as in operator mode.
+	Loader Loader
 
 	mappings atomic.Pointer[mapping.Table]
 	limits   atomic.Pointer[Limits]
@@ -180,3 +182,19 @@ func (a *Account) SetGone(gone bool) { a.gone.Store(gone) }
 
 // Gone reports whether the configuration has dropped the account.
 func (a *Account) Gone() bool { return a.gone.Load() }
+
+// Loader puts accounts in force on demand.
+type Loader interface {
+	// Request starts to load an account. It does not wait.
+	Request(name string)
+}
+
+// Unknown reports whether the account is gone, and cannot be loaded on demand.
+func (a *Account) Unknown() bool { return a.Gone() && a.Loader == nil }
+
+// Demand has the account loaded if it is gone and has a Loader. The caller holds no lock.
+func (a *Account) Demand() {
+	if a.Gone() && a.Loader != nil {
+		a.Loader.Request(a.Name)
+	}
+}

@@ -69,6 +69,7 @@ func (d *Directory) describe(fresh []*claims.Account, gone []string, anyway bool
 		if old := d.described[id]; old != nil {
 			d.links(old, false)
 			delete(d.described, id)
+			d.recheck(id)
 			changed[id] = true
 		}
 	}

@@ -52,6 +52,7 @@ type Directory struct {
 	importers map[string]map[string]bool // by account: the accounts that import from it
 	loads     map[string]*load
 	missing   map[string]miss
+	named     named
 
 	slots    chan struct{} // a place for each account that is being fetched
 	unpinned atomic.Uint64 // logins refused by Open
@@ -85,6 +86,7 @@ func New(c Config, host Host, group *task.Group, log *slog.Logger) *Directory {
 		host: host, log: log, group: group, config: c,
 		accounts: make(map[string]*claims.Account), described: make(map[string]*claims.Account), importers: make(map[string]map[string]bool),
 		loads: make(map[string]*load), missing: make(map[string]miss), slots: make(chan struct{}, slotsMax),
+		named: named{byID: make(map[string]*request)},
 	}
 }
 

@@ -8,7 +8,8 @@ import (
 // sweepEvery is how often the directory looks for unused accounts. Accounts that are unused twice in a row are dropped.
 const sweepEvery = 5 * time.Minute
 
-// Sweep drops accounts that are no longer in use, until ctx ends. They are loaded again when somebody logs in.
+// Sweep drops accounts that are no longer in use, until ctx ends. They are loaded again when somebody logs in,
+// or another server has interest in them.
 func (d *Directory) Sweep(ctx context.Context, used func(id string) bool) {
 	tick := time.NewTicker(sweepEvery)
 	defer tick.Stop()

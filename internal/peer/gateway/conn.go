@@ -294,7 +294,7 @@ func (c *Conn) frame() {
 func (c *Conn) message(in *link.Account) {
 	m := &c.parser.Msg
 	c.Received(m)
-	if in == nil || in.Gone() {
+	if in == nil || in.Unknown() { // while an account loads, its messages are forwarded to the servers that want them
 		c.unknownAccount(string(c.parser.Account))
 		return
 	}
@@ -397,6 +397,9 @@ func (c *Conn) interest(in *link.Account, wants bool) {
 	}
 	if mode := c.modes[in.Name]; mode != nil && len(p.Queue) == 0 && !mode.heed(p.Subject, wants) {
 		return
+	}
+	if wants {
+		in.Demand()
 	}
 	c.Wants(in, nil, p.Subject, p.Queue, 1, wants)
 }

@@ -156,8 +156,10 @@ func (c *Conn) interest(wants bool) {
 	if in == nil {
 		return // on a connection for replication there is no account
 	}
-	if wants && in.Gone() { // interest may still end after a reload has removed its account
-		c.unknownAccount(in.Name)
+	if wants { // interest may still end after a reload has removed its account
+		if in.Demand(); in.Unknown() {
+			c.unknownAccount(in.Name)
+		}
 	}
 	if !subject.Wellformed(p.Subject) {
 		if wants {
