@@ -39,8 +39,10 @@ type promise struct {
 
 // Time limits for beginning a group.
 const (
-	lookAround  = 200 * time.Millisecond
-	foundingMax = 3 * time.Second // after which a server gives up
+	lookAround = 200 * time.Millisecond
+	// The time that the others have to agree doubles with each attempt, because it takes them a round trip and two syncs.
+	foundingFirst = 3 * time.Second
+	foundingLast  = 24 * time.Second
 )
 
 // proposal is a message between servers before there is a group.
@@ -107,6 +109,7 @@ func (e *Engine) present() []Peer {
 // cluster. The server with the smallest number begins it, once most of the servers in the configuration are up.
 func (e *Engine) gather(ctx context.Context) {
 	alone := 0 // how often this server has waited for others, although there were enough
+	patience := foundingFirst
 	for look := time.NewTicker(lookAround); e.meta() == nil; {
 		select {
 		case <-ctx.Done():
@@ -126,9 +129,10 @@ func (e *Engine) gather(ctx context.Context) {
 		case len(there) < expect && alone < 10, e.meets(all) && alone < 20: // others may be about to start
 			alone++
 		default:
-			if err := e.begin(ctx, there); err != nil && !errors.Is(err, journal.ErrClosed) { // otherwise the server is shutting down
+			if err := e.begin(ctx, there, patience); err != nil && !errors.Is(err, journal.ErrClosed) { // otherwise the server is shutting down
 				e.log.Error(fmt.Sprintf("Could not start sharing streams with the other servers; will try again: %v", err))
 			}
+			patience = min(2*patience, foundingLast)
 		}
 	}
 }
@@ -145,8 +149,8 @@ func (e *Engine) meets(all []Peer) bool {
 	return e.o.Members.Clusters != nil && len(clusters) < e.o.Members.Clusters()
 }
 
-// begin starts a meta group with the servers that are up, if all of them agree.
-func (e *Engine) begin(ctx context.Context, there []Peer) error {
+// begin starts a meta group with the servers that are up, if all of them agree in time.
+func (e *Engine) begin(ctx context.Context, there []Peer, patience time.Duration) error {
 	s, group := e.shared, journal.ID(drawNode())
 	if ok, err := e.promise(promise{s.self, group}); !ok || err != nil {
 		return err
@@ -164,7 +168,7 @@ func (e *Engine) begin(ctx context.Context, there []Peer) error {
 	}
 	say(asks)
 	founders := []consensus.Node{s.self}
-	wait, cancel := context.WithTimeout(ctx, foundingMax)
+	wait, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	for len(founders) < len(there) && wait.Err() == nil {
 		select {

@@ -1,0 +1,44 @@
+package jetstream_test
+
+import (
+	"bytes"
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"dunlin/internal/base/disk"
+	"dunlin/internal/engine/consensus"
+)
+
+// TestSlowServersBeginAGroup: servers form a cluster even if agreeing to it takes them a round trip of 500 ms and two
+// syncs of 2 s. The test delays their frames instead of their disks, because they hold a lock during those syncs, which
+// would stop simulated time.
+func TestSlowServersBeginAGroup(t *testing.T) {
+	const frameFound = 3
+	synctest.Test(t, func(t *testing.T) {
+		f := &flock{t: t, servers: map[consensus.Node]*world{}, finds: true}
+		t.Cleanup(f.killAll)
+		f.drop = func(to consensus.Node, frame []byte) bool {
+			w, frame := f.servers[to], bytes.Clone(frame)
+			return frame[0] == frameFound && w.tasks.Go("slow frame", func(ctx context.Context) {
+				select {
+				case <-ctx.Done():
+				case <-time.After(2250 * time.Millisecond):
+					if err := w.engine.Receive(frame); err != nil {
+						t.Error(err)
+					}
+				}
+			})
+		}
+		for self := range consensus.Node(3) {
+			f.start(self+1, disk.NewMem())
+		}
+		time.Sleep(30 * time.Second)
+		for self, w := range f.all() {
+			if w.engine.Self().Meta == 0 {
+				t.Errorf("server %d belongs to no group", self)
+			}
+		}
+	})
+}
