@@ -361,6 +361,7 @@ func TestConsumersAnswerBeforeTheyDeliver(t *testing.T) {
 	must[*jetstream.PubAck](t)(js.Publish(ctx, "s", []byte("stored")))
 	all := must[*nats.Subscription](t)(js.Conn().SubscribeSync("to.>"))
 	for i := range 50 {
+		must[*nats.Subscription](t)(js.Conn().SubscribeSync(fmt.Sprint("to.", i))) // binds the consumer
 		create := fmt.Sprintf(`{"stream_name":"S","config":{"name":"c%d","deliver_subject":"to.%d"}}`, i, i)
 		if err := js.Conn().PublishRequest(fmt.Sprint("$JS.API.CONSUMER.CREATE.S.c", i), "to.me", []byte(create)); err != nil {
 			t.Fatal(err)
