@@ -103,7 +103,7 @@ func TestIdleGroupReleasesItsTail(t *testing.T) {
 }
 
 // TestCatchUpWithoutTail: when other groups have used up the budget, a group commits from its journal, and a follower
-// catches up from there, even if it needs the very first entry that the journal has kept.
+// catches up from there.
 func TestCatchUpWithoutTail(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &cluster{t: t, nodes: map[Node]*node{}}
@@ -135,6 +135,17 @@ func TestCatchUpWithoutTail(t *testing.T) {
 			c.kill(n)
 		}
 	})
+}
+
+// TestTermOfLastReleasedEntry: a follower can continue from the last released entry after the journal has dropped it.
+func TestTermOfLastReleasedEntry(t *testing.T) {
+	c := &cluster{t: t, nodes: map[Node]*node{}}
+	n := c.boot(1, disk.NewMem())
+	defer c.kill(n)
+	d := &journalDisk{journal: n.journal, id: testGroup, applied: journal.Position{Index: 5, Term: 2}}
+	if term, err := d.Term(5); term != 2 || err != nil {
+		t.Errorf("the term is %d, want 2: %v", term, err)
+	}
 }
 
 // TestClosedLogReleasesItsTail: a log that stops while it is busy gives its share of the budget back.
