@@ -30,7 +30,7 @@ const (
 	KindAppend   Kind = 1 + iota // messages: the lengths of subject, header and body, followed by these
 	KindRemove                   // sequence; 1 to overwrite the message, then optionally its Mark
 	KindPurge                    // filter, sequence to stop before, number to keep
-	KindSettings                 // StreamConfig as JSON, and the Rules that apply from then on
+	KindSettings                 // StreamConfig as JSON, with its revision and the Rules that apply from then on
 	KindNow                      // nothing but the time
 	KindSeal
 	KindConsumer // for core/consumer
@@ -140,7 +140,12 @@ func Purge(now int64, filter string, before, keep uint64) []byte {
 
 // Settings returns the command that sets the stream's configuration, which has to be complete, with defaults set.
 func Settings(now int64, config *jsapi.StreamConfig) ([]byte, error) {
-	text, err := json.Marshal(settings{*config, Rules})
+	return RevisedSettings(now, config, 0)
+}
+
+// RevisedSettings is Settings for a configuration whose revision is known. See [Machine.Revision].
+func RevisedSettings(now int64, config *jsapi.StreamConfig, revision uint64) ([]byte, error) {
+	text, err := json.Marshal(settings{*config, Rules, revision})
 	command := append(Begin(nil, KindSettings, now), text...)
 	command[0] = rulesVersion
 	return command, err

@@ -49,7 +49,8 @@ type Machine struct {
 	store     Store
 	consumers Consumers
 	config    jsapi.StreamConfig
-	rules     int // see Rules
+	rules     int    // see Rules
+	revision  uint64 // of config
 	transform *mapping.Transform
 	republish *mapping.Transform
 
@@ -137,7 +138,7 @@ func (m *Machine) run(kind Kind, body []byte) error {
 		}
 		result, err = m.configure(s)
 	case KindSeal:
-		s := settings{m.config, m.rules}
+		s := m.settings()
 		s.Sealed, s.DenyDelete, s.DenyPurge, s.AllowRollup = true, true, true, false
 		s.MaxAge, s.Discard = 0, jsapi.DiscardNew
 		result, err = m.configure(s)

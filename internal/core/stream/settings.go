@@ -29,7 +29,19 @@ func (m *Machine) Outdated() bool { return m.rules < Rules }
 // settings are the contents of a KindSettings, and part of a checkpoint.
 type settings struct {
 	jsapi.StreamConfig
-	Rules int `json:"rules,omitempty"`
+	Rules    int    `json:"rules,omitempty"`
+	Revision uint64 `json:"revision,omitempty"` // see Machine.Revision
+}
+
+// Revision is the revision of the settings in force, or 0 if it is unknown. The leader uses it to decide what to
+// propose. It must never affect what a command does: versions that do not know it drop it from their checkpoints, so
+// replicas with the same settings may disagree about whether it is known.
+func (m *Machine) Revision() uint64 { return m.revision }
+
+func (m *Machine) settings() settings { return settings{m.config, m.rules, m.revision} }
+
+func (m *Machine) setSettings(s settings) {
+	m.config, m.rules, m.revision = s.StreamConfig, s.Rules, s.Revision
 }
 
 func readSettings(text []byte) (s settings, err error) {
@@ -44,10 +56,10 @@ func readSettings(text []byte) (s settings, err error) {
 
 // configure applies a configuration, which jsapi has checked, and removes what the new limits no longer allow.
 func (m *Machine) configure(s settings) (Result, error) {
-	before, config := settings{m.config, m.rules}, s.StreamConfig
-	m.config, m.rules = config, s.Rules
+	before, config := m.settings(), s.StreamConfig
+	m.setSettings(s)
 	if err := m.derive(); err != nil {
-		m.config, m.rules = before.StreamConfig, before.Rules
+		m.setSettings(before)
 		return Result{Err: jsapi.ErrStreamInvalidConfig.With(err)}, m.derive()
 	}
 	if config.FirstSeq > 1 && m.store.Last() == 0 && (before.Name == "" || m.rules == 0) {

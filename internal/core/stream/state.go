@@ -12,7 +12,7 @@ import (
 // Save appends the machine's state for a checkpoint: all of it, or what has changed since the last call. There may be
 // many ids and timers, so only new ones count as changes.
 func (m *Machine) Save(dst []byte, whole bool) []byte {
-	config, err := json.Marshal(settings{m.config, m.rules})
+	config, err := json.Marshal(m.settings())
 	if err != nil {
 		panic(err) // it was read from JSON
 	}
@@ -69,7 +69,7 @@ func (m *Machine) Load(saved []byte) error {
 	if err != nil {
 		return err
 	}
-	m.config, m.rules = s.StreamConfig, s.Rules
+	m.setSettings(s)
 	m.forget()
 	return m.derive()
 }

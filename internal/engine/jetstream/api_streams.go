@@ -249,10 +249,10 @@ func (r *request) streamInfo() {
 
 // info describes a stream to users. It runs in the loop.
 func (s *Stream) info(answers bool) *jsapi.StreamInfo {
-	st, e := s.replica.Store.State(), s.entry.Load()
-	i := &jsapi.StreamInfo{Config: *e.Config, Created: e.Created, Domain: s.engine.o.Domain, Cluster: s.cluster(), Time: time.Now().UTC()}
+	st, config := s.replica.Store.State(), s.settings()
+	i := &jsapi.StreamInfo{Config: *config, Created: s.entry.Load().Created, Domain: s.engine.o.Domain, Cluster: s.cluster(), Time: time.Now().UTC()}
 	if answers {
-		i.Config.Metadata = jsapi.AnswerMetadata(e.Config.Metadata, s.engine.o.Version)
+		i.Config.Metadata = jsapi.AnswerMetadata(config.Metadata, s.engine.o.Version)
 	}
 	i.State = jsapi.StreamState{
 		Msgs: st.Msgs, Bytes: st.Bytes, FirstSeq: st.First, LastSeq: st.Last, FirstTime: moment(st.FirstTime), LastTime: moment(st.LastTime),

@@ -123,9 +123,7 @@ func (r *request) updateShared(m *meta, e *entry, config *jsapi.StreamConfig) {
 // exists, its leader receives the call, too, and answers before this server refuses it.
 func (r *request) leaveToSuccessor(m *meta) {
 	r.later(func(ctx context.Context) {
-		latest := make(chan bool, 1)
-		m.log.Read(func(ok bool) { latest <- ok })
-		if <-latest && m.named(r.tenant.account.Name, r.to.Stream) == nil {
+		if m.catchUp(ctx) && m.named(r.tenant.account.Name, r.to.Stream) == nil {
 			r.fail(jsapi.ErrStreamNotFound)
 			return
 		}
@@ -271,7 +269,7 @@ func (t *tenant) askLeader(ctx context.Context, e *entry) *jsapi.StreamInfo {
 // outdated reports whether the requester knows a newer configuration than this stream has.
 func (r *request) outdated(s *Stream) bool {
 	want, err := strconv.ParseUint(string(wire.Field(r.msg.Header, hdrRevision)), 10, 64)
-	return err == nil && (s.entry.Load().Revision < want || string(marshal(s.replica.Machine.Config())) != string(marshal(s.entry.Load().Config)))
+	return err == nil && (s.entry.Load().Revision < want || !s.hasSettings(s.entry.Load()))
 }
 
 // place chooses the servers for the replicas of a stream. have are the existing replicas, the leader's first.

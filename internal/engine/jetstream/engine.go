@@ -421,7 +421,9 @@ func (e *Engine) messagesDir(id journal.ID) string {
 func (s *Stream) configure(config *jsapi.StreamConfig, kind journal.Kind) error {
 	done := make(chan error, 1)
 	s.ask(func() {
-		err := s.leader.configure(kind, func() *jsapi.StreamConfig { return config }, func(r stream.Result) {
+		next := *s.entry.Load()
+		next.Config = config
+		err := s.leader.configure(kind, func() *entry { return &next }, func(r stream.Result) {
 			if r.Err != nil {
 				done <- r.Err
 				return

@@ -27,6 +27,9 @@ type leader struct {
 	leaving  bool         // another server should lead, so nothing new is accepted
 	over     *jsapi.Error // why nothing can be proposed any more; nil while this server leads
 
+	confirming bool   // the meta group is being asked for the latest revision of the settings
+	confirmed  uint64 // its answer; 0 until there is one
+
 	agenda   agenda[*Consumer]
 	ready    []*Consumer // those that have something to do
 	spare    []*Consumer // memory for the next ones

@@ -135,7 +135,7 @@ func (s *Stream) prepare(now int64) {
 		w.commits = w.commits[:0]
 		s.obey(*w.term)
 		if s.leader != nil {
-			s.leader.copyFrom(s.entry.Load().Config)
+			s.leader.copyFrom(s.settings())
 			s.leader.tellOrphans()
 		}
 	}

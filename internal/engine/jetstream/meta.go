@@ -269,6 +269,19 @@ func (m *meta) advance(at journal.Position) {
 	m.at, m.changed = at, true
 }
 
+// catchUp returns when the roster has every order that was committed before the call. It returns false if no leader
+// confirms that in time.
+func (m *meta) catchUp(ctx context.Context) bool {
+	done := make(chan bool, 1)
+	m.log.Read(func(ok bool) { done <- ok })
+	select {
+	case ok := <-done:
+		return ok
+	case <-ctx.Done():
+		return false
+	}
+}
+
 // rouse makes carryOut check the touched streams.
 func (m *meta) rouse() {
 	select {

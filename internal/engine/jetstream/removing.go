@@ -67,12 +67,13 @@ func (l *leader) purgeStep(p *purging) (before uint64, more bool) {
 	return before, true
 }
 
-// configure proposes the settings that wanted returns. If lower limits remove many messages, the limits are lowered in
+// configure proposes the settings of the entry that wanted returns. If lower limits remove many messages, the limits are lowered in
 // steps, and publishers are served in between.
-func (l *leader) configure(kind journal.Kind, wanted func() *jsapi.StreamConfig, then func(stream.Result)) error {
-	now, config := l.stream.now(), *wanted()
+func (l *leader) configure(kind journal.Kind, wanted func() *entry, then func(stream.Result)) error {
+	e := wanted()
+	now, config := l.stream.now(), *e.Config
 	more := l.replica.Machine.SettingsStep(&config, now, l.stream.engine.removeMsgs())
-	command, err := stream.Settings(now, &config)
+	command, err := stream.RevisedSettings(now, &config, e.settingsRevision())
 	if err != nil {
 		return err
 	}

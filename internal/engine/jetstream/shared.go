@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"dunlin/internal/core/account"
-	"dunlin/internal/core/stream"
 	"dunlin/internal/engine/consensus"
 	"dunlin/internal/engine/journal"
 	"dunlin/internal/engine/replica"
@@ -278,22 +277,6 @@ func (e *Engine) removeLocal(have *entry) error {
 	}
 	s.tenant.drop(s)
 	return nil
-}
-
-// takeSettings changes the settings in the log to those in the catalog. Only the leader does that.
-func (s *Stream) takeSettings() {
-	l, config := s.leader, s.entry.Load().Config
-	s.giveDirect()
-	if l == nil || s.ended != nil {
-		return
-	}
-	s.allowBatches(config)
-	if string(marshal(s.replica.Machine.Config())) != string(marshal(config)) {
-		latest := func() *jsapi.StreamConfig { return s.entry.Load().Config }
-		_ = l.configure(journal.Control, latest, func(stream.Result) {}) // the next leader does it again
-	}
-	s.subscribe(config.Subjects)
-	l.copyFrom(config)
 }
 
 // How long a server that is shutting down waits until others lead its streams.
