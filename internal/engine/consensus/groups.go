@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -163,8 +164,11 @@ type Log struct {
 	}
 }
 
+var errOnlyCopy = errors.New("the journal has commands that are missing from its checkpoint, and no other replica has them; they are kept")
+
 // Open takes part in a group. Entries that the journal has after the checkpoint are passed to the owner once the
-// servers agree that they are committed. Entries of another replica are forgotten.
+// servers agree that they are committed. Entries of another replica are forgotten, unless this one is the only voter:
+// then nothing could replace them, and Open fails.
 func (gs *Groups) Open(id journal.ID, saved Saved, owner Owner) (*Log, error) {
 	l, fresh := gs.resumed(id), gs.stale(id, saved.Applied)
 	l.mu.Lock()
@@ -173,6 +177,9 @@ func (gs *Groups) Open(id journal.ID, saved Saved, owner Owner) (*Log, error) {
 	join, known := gs.o.Journal.Join, false
 	if saved.Vote, known = gs.o.Votes.Of(id, saved.Self); !known {
 		saved.Vote, known = gs.o.Votes.former(id, &saved)
+	}
+	if !known && slices.Equal(saved.Members.Voters, []Node{saved.Self}) && gs.o.Journal.Has(id, saved.Applied.Index+1) {
+		return nil, errOnlyCopy
 	}
 	if !known || fresh {
 		join, fresh = gs.o.Journal.JoinEmpty, true

@@ -427,9 +427,7 @@ func (m *meta) enterOwn(ctx context.Context) error {
 
 // setAside keeps a stream's data, but no longer serves it. The caller holds changing.
 func (e *Engine) setAside(want *entry) error {
-	if err := e.closeStream(want.ID, false); err != nil {
-		return err
-	}
+	e.closeStream(want.ID)
 	e.log.Error(fmt.Sprintf("Stream %q of account %q is kept on this server, and not served: %s. Change or delete the other stream to use this one again", want.Config.Name, want.Account, want.Aside))
 	return e.catalog.put(e.meta().noted(*want))
 }

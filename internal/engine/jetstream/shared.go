@@ -59,6 +59,8 @@ type shared struct {
 	transfers *transfer.Transfers // of whole states
 	copies    chan struct{}       // has a place for each copy that this server may send at the same time
 
+	unopened map[journal.ID]*Stream // streams that settle has failed to open, and tries again; guarded by Engine.changing
+
 	joining  sync.Mutex // held while this server is joining a group
 	promised promise    // guarded by it
 
@@ -78,7 +80,7 @@ const metaGroup journal.ID = 3
 
 // share makes the engine decide together with other servers.
 func (e *Engine) share(m *Members) (err error) {
-	s := &shared{}
+	s := &shared{unopened: map[journal.ID]*Stream{}}
 	if s.votes, err = consensus.OpenVotes(e.o.FS, e.o.Dir, e.journal); err != nil {
 		return err
 	}
@@ -180,32 +182,58 @@ func (e *Engine) settle(m *meta, id journal.ID) (removed []consensus.Node, err e
 		have = nil
 	}
 	removed = want.owed(self)
-	switch {
-	case want.Deleted || mine == nil || have != nil && have.Revision == want.Revision && have.Aside == want.Aside && slices.Equal(have.Replicas, want.Replicas) && slices.Equal(have.Leaving, want.Leaving):
+	if want.Deleted || mine == nil {
 		return removed, nil
-	case want.Aside != "":
-		return removed, e.setAside(want)
-	case survives, have != nil && have.Founders == nil && want.Founders != nil:
-		if err := e.closeStream(id, !survives); err != nil { // its log is about to change
-			return nil, err
+	}
+	if have != nil && have.matches(want) && e.shared.unopened[id] == nil {
+		return removed, nil
+	}
+	if err := e.record(m, have, want, survives); err != nil || want.Aside != "" {
+		return removed, err
+	}
+	return removed, e.serveEntry(m, have, want, survives)
+}
+
+// matches reports whether an entry of the catalog is the same as one of the roster.
+func (e *entry) matches(want *entry) bool {
+	return e.Revision == want.Revision && e.Aside == want.Aside && slices.Equal(e.Replicas, want.Replicas) && slices.Equal(e.Leaving, want.Leaving)
+}
+
+// record writes a stream's new entry to the catalog. If the stream must be opened in another way, it is closed.
+func (e *Engine) record(m *meta, have, want *entry, survives bool) error {
+	if have != nil && !have.Deleted && have.Founders == nil && want.Founders != nil {
+		if err := e.convert(have, m.noted(*want)); err != nil || want.Aside == "" {
+			return err
 		}
 	}
-	if err := e.catalog.put(m.noted(*want)); err != nil {
-		return nil, err
+	if want.Aside != "" {
+		return e.setAside(want)
 	}
+	if survives {
+		e.closeStream(want.ID) // its replica gets another number
+	}
+	return e.catalog.put(m.noted(*want))
+}
+
+// serveEntry opens a stream that the catalog lists, or passes the entry to the stream if that is open.
+func (e *Engine) serveEntry(m *meta, have, want *entry, survives bool) error {
 	e.mu.RLock()
 	t := e.tenants[want.Account]
 	e.mu.RUnlock()
 	if t == nil || t.limits.Load() == nil {
-		return removed, nil
+		return nil
 	}
+	if s := e.byNumber(want.ID); s != nil && s == e.shared.unopened[want.ID] && s.fault.Load() != nil {
+		e.closeStream(want.ID)
+	}
+	delete(e.shared.unopened, want.ID)
 	s := t.stream([]byte(want.Config.Name))
-	if s != nil && s.id != id { // the name has been reused
+	if s != nil && s.id != want.ID { // the name has been reused
 		if _, err := e.settle(m, s.id); err != nil { // carryOut will handle that one, too
-			return nil, err
+			return err
 		}
 		if s = t.stream([]byte(want.Config.Name)); s != nil {
-			return nil, fmt.Errorf("stream %q of account %q is not served here: this server has another one of that name", s.name, want.Account)
+			return fmt.Errorf("stream %q of account %q is not served here: this server has another one of that name", s.name, want.Account)
 		}
 	}
 	if s != nil {
@@ -214,56 +242,30 @@ func (e *Engine) settle(m *meta, id journal.ID) (removed []consensus.Node, err e
 			l.Locate(want.locate())
 		}
 		s.Do(s.takeSettings)
-		return removed, nil
+		return nil
 	}
-	if s, err = t.load(want); err != nil {
-		t.add(s) // it reports what is wrong, as after a restart
-		return nil, fmt.Errorf("stream %q of account %q is offline: %w", want.Config.Name, want.Account, err)
+	s, err := t.load(want)
+	t.add(s) // if it is offline, it reports what is wrong, as after a restart
+	if err != nil {
+		if !replica.IsDamage(err) { // otherwise a copy repairs it
+			e.shared.unopened[want.ID] = s
+		}
+		return fmt.Errorf("stream %q of account %q is offline: %w", want.Config.Name, want.Account, err)
 	}
-	t.add(s)
 	t.restartSources(s.name)
 	if survives {
 		e.tasks.Go("what is left", s.tellLeft)
 	}
 	begins := want.Revision == 0 || have != nil && have.Founders == nil // the group
-	if l := s.log.Load(); l != nil && begins && want.Founders[uint64(id)%uint64(len(want.Founders))] == *mine {
+	if l := s.log.Load(); l != nil && begins && want.Founders[uint64(want.ID)%uint64(len(want.Founders))] == *want.on(e.shared.self) {
 		e.tasks.Go("first election", l.Campaign) // clients are waiting for it
 	}
-	return removed, nil
-}
-
-// closeStream closes a stream that is about to be reopened in another way. Afterwards, its files are complete. With
-// toFiles, a stream in memory is written to files.
-func (e *Engine) closeStream(id journal.ID, toFiles bool) (err error) {
-	e.mu.RLock()
-	s := e.byID[id]
-	e.mu.RUnlock()
-	if s == nil {
-		return nil
-	}
-	s.unsubscribe()
-	done, stays := make(chan struct{}), false
-	leave := func() {
-		defer close(done)
-		if toFiles && s.ended == nil && !s.replica.Durable() {
-			if err = s.replica.WriteFiles(); err != nil { // it continues as it is
-				stays = true
-				s.resubscribe()
-				return
-			}
-		}
-		err = s.close(jsapi.ErrClusterNotAvail)
-	}
-	s.enqueue(nil, op{run: func() { s.leader.stop(leave) }, refuse: func(*jsapi.Error) { leave() }})
-	e.await([]<-chan struct{}{done})
-	if !stays {
-		s.tenant.forget(s)
-	}
-	return err
+	return nil
 }
 
 // removeLocal removes everything that this server has of a stream.
 func (e *Engine) removeLocal(have *entry) error {
+	delete(e.shared.unopened, have.ID)
 	e.mu.RLock()
 	s := e.byID[have.ID]
 	e.mu.RUnlock()

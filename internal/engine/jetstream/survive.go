@@ -298,7 +298,7 @@ func (e *Engine) leaveStreams(lost []journal.ID) {
 			if e.byNumber(id) != s {
 				return
 			}
-			_ = e.closeStream(id, false) // it has logged any error
+			e.closeStream(id)
 			e.log.Error(fmt.Sprintf("Stream %q of account %q is not served by this server, which was removed from the cluster: others have gone on without it. Its messages are kept in %s", s.name, s.tenant.account.Name, e.messagesDir(id)))
 		})
 	}

@@ -248,6 +248,7 @@ func (j *Journal) JoinEmpty(id ID, from Position, owner Owner, relaxed bool) (*G
 	}
 	g.appends.Store(true)
 	if _, err = g.append(new(Position), Control, nil); err != nil { // the last entry written counts, so nothing before or after it remains
+		g.Leave()
 		return nil, err
 	}
 	j.queue.mu.Lock()

@@ -2,6 +2,8 @@ package replica
 
 import (
 	"context"
+	"errors"
+	"fmt"
 
 	"dunlin/internal/base/disk"
 	"dunlin/internal/engine/store"
@@ -40,7 +42,6 @@ func (r *Replica) Checkpoint() {
 		r.Fence(err)
 		return
 	}
-	r.unsaved = 0
 	w := &writing{Checkpoint: c, done: make(chan struct{})}
 	started := r.o.Tasks.Go("checkpoint", func(ctx context.Context) {
 		defer close(w.done)
@@ -55,8 +56,33 @@ func (r *Replica) Checkpoint() {
 		r.host.Do(func() { r.saved(w) })
 	})
 	if started {
-		r.writing = w
+		r.writing, r.unsaved = w, 0
 	}
+}
+
+var errUnsaved = errors.New("its checkpoint cannot be written")
+
+// Flush returns once the replica's files contain every command that it has applied, so that they can be opened without
+// its log. A stream in memory is written to files. If the disk is full, the replica continues as it is.
+func (r *Replica) Flush() error {
+	if r.Ended() {
+		return fmt.Errorf("it is %s", r.state)
+	}
+	if !r.Durable() {
+		return r.writeFiles()
+	}
+	r.postponed = errUnsaved
+	r.Checkpoint()
+	for r.Saving() && !r.Ended() { // a checkpoint that had begun earlier is followed by another one
+		r.AwaitCheckpoint()
+	}
+	if r.Ended() {
+		return fmt.Errorf("it is %s", r.state)
+	}
+	if r.Dirty() {
+		return r.postponed
+	}
+	return nil
 }
 
 func (r *Replica) checkpoint() (*store.Checkpoint, error) {
@@ -117,7 +143,7 @@ func (r *Replica) saved(w *writing) {
 
 // postpone handles a checkpoint that could not be written: the log still has everything.
 func (r *Replica) postpone(err error) {
-	r.unsaved = max(r.unsaved, 1)
+	r.unsaved, r.postponed = max(r.unsaved, 1), err
 	r.host.Postponed(err, false)
 	r.DelayErasing(err)
 }

@@ -333,8 +333,8 @@ func (r *Replica) Reopen() error {
 	return r.begin()
 }
 
-// WriteFiles writes a stream in memory to its folder, from which it is opened when several servers share its log.
-func (r *Replica) WriteFiles() (err error) {
+// writeFiles writes a stream in memory to its folder, from which it is opened when several servers share its log.
+func (r *Replica) writeFiles() (err error) {
 	c := &Copy{replica: r, options: store.Options{FS: r.o.FS, Dir: r.o.Dir, SegmentBytes: r.o.SegmentBytes}}
 	defer func() { err = errors.Join(err, c.Discard()) }()
 	reading := r.Read(0, nil)
@@ -358,7 +358,7 @@ func (r *Replica) WriteFiles() (err error) {
 	return c.Install(at, rest)
 }
 
-// writePiece is how many bytes WriteFiles reads at once.
+// writePiece is how many bytes writeFiles reads at once.
 const writePiece = 1 << 20
 
 // IsDamage reports whether a replica is offline because its files do not contain what was written to them. A copy

@@ -54,7 +54,7 @@ func (r *Replica) rebuild(why error) error {
 		return err
 	}
 	r.o.Log.Warn(fmt.Sprintf("Stream %q has replayed the journal since its last checkpoint: %v", r.o.Name, why))
-	r.unsaved = max(r.unsaved, 1)
+	r.unsaved, r.postponed = max(r.unsaved, 1), why
 	r.host.Postponed(why, true)
 	r.DelayErasing(why)
 	return nil

@@ -67,21 +67,22 @@ type Replica struct {
 	Machine   *stream.Machine
 	Consumers Consumers
 
-	applied  journal.Position // of the last command
-	digests  digests
-	members  consensus.Members
-	unsaved  int64         // bytes of commands since the last checkpoint
-	writing  *writing      // the checkpoint that is being written
-	again    bool          // another checkpoint is due
-	resting  store.Options // for the store of an idle replica
-	recalled bool          // there is a file with commands from when the stream was stopped
-	failed   error         // of the log
-	erasing  []erasing
-	erasures uint64 // how many commands have removed a message that has to be erased
-	wiped    wiped
-	copying  *Copy // next to the files, nil if there is none
-	readings []*Reading
-	wantsAll bool // copying only what it lacks was not enough
+	applied   journal.Position // of the last command
+	digests   digests
+	members   consensus.Members
+	unsaved   int64         // bytes of commands since the last checkpoint
+	writing   *writing      // the checkpoint that is being written
+	again     bool          // another checkpoint is due
+	postponed error         // why the last checkpoint that failed did so
+	resting   store.Options // for the store of an idle replica
+	recalled  bool          // there is a file with commands from when the stream was stopped
+	failed    error         // of the log
+	erasing   []erasing
+	erasures  uint64 // how many commands have removed a message that has to be erased
+	wiped     wiped
+	copying   *Copy // next to the files, nil if there is none
+	readings  []*Reading
+	wantsAll  bool // copying only what it lacks was not enough
 }
 
 // Open opens the replica, and applies its log to the end. See the package's description of the recovery. After an
@@ -332,7 +333,7 @@ func (r *Replica) Stop() (err error) {
 	return err
 }
 
-// Close ends the replica's part. Afterwards, the files contain everything from the log, which need not keep it.
+// Close ends the replica's part. It tries to write a last checkpoint; the log keeps whatever the files lack. See Flush.
 func (r *Replica) Close() (err error) {
 	if r.state == Closed {
 		return nil
