@@ -13,7 +13,7 @@ type FS interface {
 	// Create creates an empty file. The error is fs.ErrExist if the file exists.
 	Create(name string) (File, error)
 	// Rename renames a file within its folder, replacing any file that has the new name. Neither may be open, because
-	// Windows would refuse.
+	// Windows would refuse. It also renames a folder without subfolders or open files, to a name that is not in use.
 	Rename(from, to string) error
 	// Remove removes a closed file or an empty folder.
 	Remove(name string) error

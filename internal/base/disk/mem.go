@@ -3,6 +3,7 @@ package disk
 import (
 	"errors"
 	"io/fs"
+	"maps"
 	"math"
 	"path/filepath"
 	"slices"
@@ -224,6 +225,9 @@ func (m *Mem) Rename(from, to string) error {
 	if err := m.begin(OpRename, from); err != nil {
 		return err
 	}
+	if m.dirs[from] {
+		return m.renameDir(from, to)
+	}
 	f, replaced := m.files[from], m.files[to]
 	switch {
 	case f == nil:
@@ -240,6 +244,36 @@ func (m *Mem) Rename(from, to string) error {
 	delete(m.files, from)
 	m.files[to] = f
 	m.renamed = append(m.renamed, change{from: from, to: to, file: f})
+	return m.done(OpRename, from)
+}
+
+// renameDir is durable at once, like other changes to the set of folders. The caller holds the lock.
+func (m *Mem) renameDir(from, to string) error {
+	if m.dirs[to] || m.files[to] != nil {
+		return fail(OpRename, to, fs.ErrExist)
+	}
+	for name, f := range m.files {
+		if filepath.Dir(name) == from && f.open > 0 {
+			return fail(OpRename, name, ErrInUse)
+		}
+	}
+	moved := func(name string) string {
+		if filepath.Dir(name) != from {
+			return name
+		}
+		return filepath.Join(to, filepath.Base(name))
+	}
+	for _, files := range [...]map[string]*inode{m.files, m.durable} {
+		for name, f := range maps.Clone(files) {
+			delete(files, name)
+			files[moved(name)] = f
+		}
+	}
+	for i, c := range m.renamed {
+		m.renamed[i].from, m.renamed[i].to = moved(c.from), moved(c.to)
+	}
+	delete(m.dirs, from)
+	m.dirs[to] = true
 	return m.done(OpRename, from)
 }
 

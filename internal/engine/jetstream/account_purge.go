@@ -14,8 +14,8 @@ var (
 	errAccountBusy = errors.New("the account is getting other limits, or has too much to do; ask again")
 )
 
-// purgeAccount deletes all streams of an account on request of the system account. If the account's streams are in use,
-// its own client does that, in order with the account's other requests.
+// purgeAccount deletes all streams of an account on request of the system account. Outside a cluster, if the account's
+// streams are in use, its own client does that, in order with the account's other requests.
 func (r *request) purgeAccount() {
 	e, name := r.tenant.engine, r.to.Account
 	if strings.ContainsAny(name, `\/`) {
@@ -29,6 +29,10 @@ func (r *request) purgeAccount() {
 		}
 		r.answer(&jsapi.AccountPurgeResponse{Response: r.head(nil), Initiated: true})
 	}
+	if m := e.meta(); m != nil {
+		done(m.purgeAccount(name))
+		return
+	}
 	e.mu.RLock()
 	t := e.tenants[name]
 	e.mu.RUnlock()
@@ -38,6 +42,26 @@ func (r *request) purgeAccount() {
 	case !t.client.Take(func(*local.Msg) { done(t.purge()) }, new(wire.Msg)):
 		done(errAccountBusy)
 	}
+}
+
+// purgeAccount deletes all streams of an account from the roster. Their servers then remove the files.
+func (m *meta) purgeAccount(name string) error {
+	e := m.engine
+	e.mu.RLock()
+	t := e.tenants[name]
+	e.mu.RUnlock()
+	for _, old := range m.streams() {
+		if old.Account != name {
+			continue
+		}
+		if err := m.deleteStream(old); err != nil && !errors.Is(err, errNotThere) {
+			return err
+		}
+		if t != nil {
+			t.client.Publish(jsapi.SubjectStreamDeleted+old.Config.Name, "", nil, t.streamAction("delete", old.Config.Name))
+		}
+	}
+	return nil
 }
 
 // purge deletes all streams. It runs on the goroutine of the account's client.

@@ -27,6 +27,7 @@ import (
 var decides = map[jsapi.Call]bool{
 	jsapi.StreamCreate: true, jsapi.StreamUpdate: true, jsapi.StreamDelete: true, jsapi.StreamPeerRemove: true, jsapi.StreamPeerEvacuate: true,
 	jsapi.StreamCancelMove: true, jsapi.ServerRemove: true, jsapi.ServerEvacuate: true, jsapi.AccountStreamMove: true, jsapi.AccountStreamCancelMove: true,
+	jsapi.AccountPurge: true,
 }
 
 // line makes such calls of an account wait for each other, without delaying other calls.
@@ -193,17 +194,22 @@ func (r *request) deleteShared(m *meta) {
 		r.fail(jsapi.ErrStreamNotFound)
 		return
 	}
-	_, err := m.revise(e, func(old *entry) (*entry, *jsapi.Error) {
-		next := *old
-		next.Deleted, next.Revision = true, old.Revision+1
-		return &next, nil
-	})
-	if err != nil {
+	if err := m.deleteStream(e); err != nil {
 		r.fail(refusalOf(err, jsapi.ErrStreamDelete))
 		return
 	}
 	t.client.Publish(jsapi.SubjectStreamDeleted+e.Config.Name, "", nil, t.streamAction("delete", e.Config.Name))
 	r.answer(&jsapi.Done{Response: r.head(nil), Success: true})
+}
+
+// deleteStream makes the servers agree that a stream is deleted.
+func (m *meta) deleteStream(e *entry) error {
+	_, err := m.revise(e, func(old *entry) (*entry, *jsapi.Error) {
+		next := *old
+		next.Deleted, next.Revision = true, old.Revision+1
+		return &next, nil
+	})
+	return err
 }
 
 // Time limits for a question to the leader of a stream.

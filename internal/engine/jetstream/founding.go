@@ -12,7 +12,6 @@ import (
 
 	"dunlin/internal/engine/consensus"
 	"dunlin/internal/engine/journal"
-	"dunlin/internal/proto/jsapi"
 )
 
 // Peer is another server that decides about streams together with this one, as it describes itself.
@@ -393,43 +392,6 @@ func (m *meta) raiseLevel(ctx context.Context) {
 	if upgraded {
 		_ = m.give(ctx, &order{Level: ordersLevel}) // it is repeated soon
 	}
-}
-
-// enterMax is how long the others may not know about a stream of this server before that is reported.
-const enterMax = 10 * time.Second
-
-// enterOwn adds the streams that this server had before it belonged to the group to the roster. A stream is set aside
-// if another one has its name or subjects.
-func (m *meta) enterOwn(ctx context.Context) error {
-	for _, e := range m.engine.catalog.unlisted() {
-		if m.stream(e.ID) != nil || e.Aside != "" && !m.understands() {
-			continue
-		}
-		mine := *e
-		mine.Replicas, mine.Aside = []copyOf{{drawNode(), m.engine.shared.self}}, ""
-		err := m.give(ctx, &order{Stream: &mine})
-		if errors.Is(err, jsapi.ErrStreamNameExist) || errors.Is(err, jsapi.ErrStreamSubjectOverlap) {
-			if m.understands() {
-				err = m.give(ctx, &order{Bring: &brought{Streams: []*entry{&mine}}})
-			} else { // the roster will list it once all servers run this version
-				mine.Replicas, mine.Aside = nil, err.Error()
-				m.engine.changing.Lock()
-				err = m.engine.setAside(&mine)
-				m.engine.changing.Unlock()
-			}
-		}
-		if err != nil {
-			return fmt.Errorf("stream %q of account %q: %w", e.Config.Name, e.Account, err)
-		}
-	}
-	return nil
-}
-
-// setAside keeps a stream's data, but no longer serves it. The caller holds changing.
-func (e *Engine) setAside(want *entry) error {
-	e.closeStream(want.ID)
-	e.log.Error(fmt.Sprintf("Stream %q of account %q is kept on this server, and not served: %s. Change or delete the other stream to use this one again", want.Config.Name, want.Account, want.Aside))
-	return e.catalog.put(e.meta().noted(*want))
 }
 
 // warnOnce reports a problem with another server, once.

@@ -167,6 +167,12 @@ func (e *Engine) settleStream(ctx context.Context, m *meta, id journal.ID) error
 // changing.
 func (e *Engine) settle(m *meta, id journal.ID) (removed []consensus.Node, err error) {
 	want, have, self := m.stream(id), e.catalog.get(id), e.shared.self
+	if have != nil && have.mustYield(want, self, m.understands() && !m.removed(self)) {
+		if err := e.renumber(have); err != nil {
+			return nil, err
+		}
+		have = nil
+	}
 	switch {
 	case want == nil && have != nil && have.Replicas != nil && m.wrote(have):
 		return nil, e.removeLocal(have) // it was created, deleted and forgotten while this server caught up
@@ -263,22 +269,23 @@ func (e *Engine) serveEntry(m *meta, have, want *entry, survives bool) error {
 	return nil
 }
 
-// removeLocal removes everything that this server has of a stream.
+// removeLocal removes everything that this server has of a stream. It is only for a replica that the roster has listed,
+// and that a command has deleted or moved away: see mustYield.
 func (e *Engine) removeLocal(have *entry) error {
 	delete(e.shared.unopened, have.ID)
-	e.mu.RLock()
-	s := e.byID[have.ID]
-	e.mu.RUnlock()
-	if s == nil {
-		return e.discard(have)
-	}
 	deleted := *have
-	deleted.Deleted = true
-	if err := e.catalog.put(e.meta().noted(deleted)); err != nil {
-		return err
+	if !have.Deleted {
+		deleted.Deleted = true
+		if err := e.catalog.put(e.meta().noted(deleted)); err != nil {
+			return err
+		}
+		e.log.Info(fmt.Sprintf("Removing stream %q of account %q from this server: it was deleted, or has moved to other servers", have.Config.Name, have.Account))
 	}
-	s.tenant.drop(s)
-	return nil
+	if s := e.byNumber(have.ID); s != nil {
+		s.tenant.drop(s)
+		return nil
+	}
+	return e.discard(&deleted)
 }
 
 // How long a server that is shutting down waits until others lead its streams.

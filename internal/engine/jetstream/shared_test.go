@@ -49,6 +49,7 @@ type flock struct {
 	skew      map[consensus.Node]time.Duration // how wrong their clocks are
 	older     consensus.Node                   // a server that the others believe to have an earlier version
 	apart     atomic.Bool                      // servers do not receive what clients of the others publish
+	options   func(*jetstream.Options)         // changes the options of servers that start, if not nil
 	leaving   atomic.Uint64                    // a server that should not lead anything
 }
 
@@ -75,6 +76,9 @@ func (f *flock) start(self consensus.Node, fs *disk.Mem) {
 				defer f.mu.Unlock()
 				return f.skew[self]
 			}
+		}
+		if f.options != nil {
+			f.options(o)
 		}
 		if !f.finds {
 			o.Members.Founders = []consensus.Node{1, 2, 3}

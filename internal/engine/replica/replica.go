@@ -241,6 +241,24 @@ func (r *Replica) SetMembers(m consensus.Members) {
 	r.digests = digests{} // new members only know what comes after that
 }
 
+// Detach makes a replica independent of a group that has ended, so that its next checkpoint can be opened with the
+// journal as its log. It applies all commands that this server has, because it may not know which are committed.
+// Afterwards, the replica can only be flushed and closed.
+func (r *Replica) Detach() error {
+	log, ok := r.Log.(*consensus.Log)
+	if !ok || r.Ended() {
+		return nil
+	}
+	err := log.Rest(r.applied.Index, func(at journal.Position, body []byte) {
+		if !r.Ended() {
+			_, _ = r.Apply(at, body) // after an error, the replica is offline and Flush fails
+		}
+	})
+	r.SetMembers(consensus.Members{})
+	r.applied.Term, r.unsaved = 0, max(r.unsaved, 1)
+	return err
+}
+
 // parts are the contents of a checkpoint apart from the messages. For logs of a single server, they only include parts
 // that the first version knows.
 func (r *Replica) parts() []store.Part {

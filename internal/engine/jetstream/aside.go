@@ -1,0 +1,178 @@
+package jetstream
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/fnv"
+	"io/fs"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"dunlin/internal/engine/consensus"
+	"dunlin/internal/engine/journal"
+	"dunlin/internal/proto/jsapi"
+)
+
+// A server removes a stream's files only when a command in the roster has deleted or moved its replica. Any other stream
+// that conflicts with the roster is set aside: it keeps its files, and is served again once the conflict has ended.
+
+// enterMax is how long the others may not know about a stream of this server before that is reported.
+const enterMax = 10 * time.Second
+
+// enterOwn adds the streams that this server had before it belonged to the group to the roster. A stream is set aside
+// if another one has its number, name or subjects.
+func (m *meta) enterOwn(ctx context.Context) error {
+	if m.engine.shared.removed.Load() || m.removed(m.engine.shared.self) {
+		return nil
+	}
+	for _, e := range m.engine.catalog.unlisted() {
+		if m.stream(e.ID) != nil || e.Aside != "" && !m.understands() {
+			continue
+		}
+		if err := m.enter(ctx, e); err != nil {
+			return fmt.Errorf("stream %q of account %q: %w", e.Config.Name, e.Account, err)
+		}
+	}
+	return nil
+}
+
+// enter adds one such stream to the roster.
+func (m *meta) enter(ctx context.Context, own *entry) error {
+	e := m.engine
+	if own.Aside == numberTaken {
+		return e.changeUnlisted(own, e.renumber)
+	}
+	mine := *own
+	mine.Replicas, mine.Aside = []copyOf{{drawNode(), e.shared.self}}, ""
+	err := m.give(ctx, &order{Stream: &mine})
+	switch {
+	case errors.Is(err, errNotThere) && m.stream(own.ID) == nil: // the cluster has deleted another copy of it
+		return e.changeUnlisted(own, e.renumber)
+	case !errors.Is(err, jsapi.ErrStreamNameExist) && !errors.Is(err, jsapi.ErrStreamSubjectOverlap):
+		return err
+	case m.understands():
+		return m.give(ctx, &order{Bring: &brought{Streams: []*entry{&mine}}})
+	}
+	mine.Replicas, mine.Aside = nil, err.Error() // the roster will list it once all servers run this version
+	return e.changeUnlisted(own, func(*entry) error { return e.setAside(&mine) })
+}
+
+// changeUnlisted calls change while it holds changing, unless the entry has been replaced in the catalog.
+func (e *Engine) changeUnlisted(own *entry, change func(*entry) error) error {
+	e.changing.Lock()
+	defer e.changing.Unlock()
+	if e.catalog.get(own.ID) != own {
+		return nil
+	}
+	return change(own)
+}
+
+// setAside keeps a stream's data, but no longer serves it. The caller holds changing.
+func (e *Engine) setAside(want *entry) error {
+	e.closeStream(want.ID)
+	e.log.Error(fmt.Sprintf("Stream %q of account %q is kept on this server, and not served: %s. Its files are in %s. Change or delete the other stream to use this one again",
+		want.Config.Name, want.Account, want.Aside, e.messagesDir(want.ID)))
+	return e.catalog.put(e.meta().noted(*want))
+}
+
+// numberTaken is the reason why a stream is set aside while it gets another number.
+const numberTaken = "the cluster has another copy of it"
+
+// origin are the replicas with which a stream's history began.
+func (e *entry) origin() []copyOf {
+	if e.Founders != nil {
+		return e.Founders
+	}
+	return e.Replicas
+}
+
+// mustYield reports whether the roster's entry for a number says nothing about the files that this server has under that
+// number: a store directory was copied, or a rescue has lost the order that placed them here. tracked means that the
+// roster lists former replicas of this server until it has removed them.
+func (e *entry) mustYield(listed *entry, self consensus.Node, tracked bool) bool {
+	switch {
+	case e.Deleted:
+		return false
+	case e.Aside == numberTaken:
+		return true
+	case listed == nil || listed.Revision < e.Revision:
+		return false
+	case e.Replicas == nil: // it is from before this server belonged to a cluster
+		return len(listed.origin()) != 1 || listed.origin()[0].Server != self
+	case !tracked && slices.Equal(e.origin(), listed.origin()):
+		return false
+	}
+	mine := e.on(self)
+	return !listed.survives(e, self) && (mine == nil || !slices.Contains(slices.Concat(listed.Replicas, listed.Leaving, listed.Left), *mine))
+}
+
+// renumber turns a local copy into a stream of its own, with one replica and another number. enterOwn then adds it to
+// the roster. Each step can be repeated after an error or a crash. The caller holds changing.
+//
+//  1. The catalog marks the stream, so that it is not served after a restart.
+//  2. Its files are completed from the log, and its folder is renamed.
+//  3. The catalog gets the new entry, and loses the old one.
+func (e *Engine) renumber(have *entry) error {
+	config := *have.Config
+	config.Replicas = 1
+	if have.Founders != nil {
+		config.Storage = jsapi.FileStorage // without a group, a stream in memory would not read its files
+	}
+	next := &entry{ID: e.ownNumber(have), Account: have.Account, Created: have.Created, Config: &config, Aside: "it is a second copy"}
+	err := e.moveFiles(have, next.ID)
+	if err == nil && e.catalog.get(next.ID) == nil {
+		err = e.catalog.put(next)
+	}
+	if err == nil {
+		delete(e.shared.unopened, have.ID)
+		err = e.discard(have)
+	}
+	if err != nil {
+		return fmt.Errorf("stream %q of account %q differs from the cluster's copy and cannot be set aside yet; nothing is deleted, and it is tried again: %w", config.Name, have.Account, err)
+	}
+	e.log.Error(fmt.Sprintf("Stream %q of account %q was set aside as a separate stream, because the cluster knows another copy of it; was this server's store_dir copied? "+
+		"Its files are in %s. It is served when no other stream has its name or subjects: to use it, back up the other stream and delete that", config.Name, have.Account, e.messagesDir(next.ID)))
+	return nil
+}
+
+// ownNumber is the number that renumber gives to a stream. It is the same for every attempt, and differs between copies.
+func (e *Engine) ownNumber(have *entry) journal.ID {
+	h, mine := fnv.New64a(), copyOf{Server: e.shared.self}
+	if listed := have.on(mine.Server); listed != nil {
+		mine = *listed
+	}
+	_ = binary.Write(h, binary.LittleEndian, []uint64{uint64(have.ID), uint64(mine.Server), uint64(mine.Number)}) // a hash never fails
+
+	return journal.ID(h.Sum64() | 1<<63) // the lowest numbers are reserved
+}
+
+// moveFiles takes the first two steps of renumber.
+func (e *Engine) moveFiles(have *entry, to journal.ID) error {
+	if have.Aside != numberTaken {
+		marked := *have
+		marked.Aside = numberTaken
+		if err := e.catalog.put(&marked); err != nil {
+			return err
+		}
+	}
+	dir := e.messagesDir(to)
+	_, err := e.o.FS.List(dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		err = e.closeAfter(have, func(s *Stream) error {
+			if err := s.replica.Detach(); err != nil {
+				return err
+			}
+			return s.replica.Flush()
+		})
+		if err == nil {
+			err = e.o.FS.Rename(e.messagesDir(have.ID), dir)
+		}
+	}
+	if err != nil {
+		return err
+	}
+	return e.o.FS.SyncDir(filepath.Dir(dir))
+}
