@@ -122,8 +122,8 @@ func (e *Engine) behind(server consensus.Node) (names []string) {
 // healthMax is how long other servers may take to report what this one is missing.
 const healthMax = time.Second
 
-// ClusterHealth looks for replicas on this server that are not current. If there are none, the next server may be
-// restarted. With metaOnly, it only checks the meta group. The texts are those of nats-server.
+// ClusterHealth looks for replicas on this server that are missing or not current. If there are none, the next server
+// may be restarted. With metaOnly, it only checks the meta group. Where nats-server has a text, this is the same.
 func (e *Engine) ClusterHealth(metaOnly bool) *sysapi.HealthFault {
 	if e.shared == nil {
 		return nil
@@ -138,8 +138,16 @@ func (e *Engine) ClusterHealth(metaOnly bool) *sysapi.HealthFault {
 	if m == nil || m.log.Leader() == 0 {
 		return fault("JetStream has not established contact with a meta leader")
 	}
+	ctx, cancel := context.WithTimeout(e.tasks.Context(), healthMax)
+	defer cancel()
+	if !m.learned(ctx) {
+		return fault("JetStream is not current with the meta leader")
+	}
 	if metaOnly {
 		return nil
+	}
+	if why := m.missingReplicas(); why != "" {
+		return fault("%s", why)
 	}
 	leaders := map[consensus.Node]bool{} // they have to report how far this server is
 	for _, t := range e.enabled() {
@@ -158,8 +166,6 @@ func (e *Engine) ClusterHealth(metaOnly bool) *sysapi.HealthFault {
 			leaders[s.entry.Load().locate()[leader]] = true
 		}
 	}
-	ctx, cancel := context.WithTimeout(e.tasks.Context(), healthMax)
-	defer cancel()
 	var behind []string
 	e.askOthers(ctx, question{Behind: true}, func(f *finding) bool {
 		delete(leaders, f.From)

@@ -38,6 +38,7 @@ type meta struct {
 	ledSince atomic.Int64 // Unix time in ns
 	arrived  arrivedCalls // calls about the list of streams
 	level    atomic.Int64 // the roster's level, for goroutines that must not wait for mu
+	caughtUp atomic.Bool  // see learned
 	told     uint64       // the last term that tellLeader has announced
 
 	saving sync.Mutex // held while the file is written
@@ -51,6 +52,8 @@ type meta struct {
 	changed bool // since the file was last written
 	waiting map[uint64]chan error
 	touched map[journal.ID]bool // streams that carryOut has to check
+
+	replaced []consensus.Node // removed servers that had this one's name; guarded by mu
 
 	failed error
 	met    time.Time                    // see meets
@@ -244,6 +247,9 @@ func (m *meta) Committed(at journal.Position, body []byte) {
 	o := new(order)
 	if err := json.Unmarshal(body, o); err != nil {
 		return // no server proposes that
+	}
+	if s := m.roster.Servers[o.Remove]; s != nil && m.isNamesake(s) {
+		m.replaced = append(m.replaced, s.Node)
 	}
 	touched, err := m.roster.apply(at.Index, o)
 	m.level.Store(int64(m.roster.Level))
