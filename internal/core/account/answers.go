@@ -45,6 +45,7 @@ type Answers struct {
 // Awaited is a request that has not been answered.
 type Awaited struct {
 	nonce  uint32 // 0: free
+	Flow   bool   // the request is a consumer's flow control
 	To     *Account
 	Reply  []byte // where To expects the answer
 	Import *ServiceImport

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"dunlin/internal/core/forward"
+	"dunlin/internal/core/perm"
 	"dunlin/internal/core/sublist"
 	"dunlin/internal/proto/subject"
 	"dunlin/internal/proto/wire"
@@ -147,6 +148,9 @@ func newShadow(s *sublist.Sub, im *StreamImport) *shadow {
 	both, ok := subject.Intersect(s.Subject(), im.here)
 	if !ok {
 		return nil
+	}
+	if !im.unchanged() && perm.IsControl([]byte(s.Subject())) {
+		return nil // under their old name, the messages were not checked as control messages
 	}
 	d := &shadow{whose: s}
 	d.now.Store(im)

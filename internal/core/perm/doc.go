@@ -1,7 +1,7 @@
 // Package perm decides what a user may publish and subscribe to.
 //
-// Owns: the configured permissions of one user (Permissions), their compiled form (Set), and the record of reply
-// subjects that a connection may publish to (ReplyTracker).
+// Owns: the configured permissions of one user (Permissions), their compiled form (Set), the record of reply
+// subjects that a connection may publish to (ReplyTracker), and which subjects control a server (IsControl).
 //
 // Does not own: who the user is (engine/authn), caching of answers per connection, the text of the refusal
 // (proto/wire).

@@ -5,6 +5,7 @@ import (
 
 	"dunlin/internal/core/account"
 	"dunlin/internal/core/forward"
+	"dunlin/internal/core/perm"
 	"dunlin/internal/core/sublist"
 	"dunlin/internal/proto/jsapi"
 	"dunlin/internal/proto/wire"
@@ -127,6 +128,7 @@ func (p *Publisher) ask(im *account.ServiceImport) int {
 	default:
 		answers = im.From.Answers()
 		w := account.Awaited{To: p.account, Reply: m.Reply, Import: im, Asked: p.Now, Request: measured, Mark: mark}
+		w.Flow = !p.MayControl && perm.IsFlowControl(m.Reply)
 		if im.Export.Response == account.Singleton {
 			w.Left = jsapi.Messages(c.subject, m.Body[m.Header:])
 		}
@@ -142,6 +144,7 @@ func (p *Publisher) ask(im *account.ServiceImport) int {
 		much, service = max(p.shared, min(much, AndServer)), p.account.Name
 	}
 	c.pub.asked, c.pub.answers, c.pub.shared = true, false, much
+	c.pub.MayControl = p.MayControl
 	if r, ok := p.Origin.(Requestor); ok {
 		var room [256]byte
 		c.header = wire.SetField(c.header[:0], header, RequestInfo, r.RequestInfo(room[:0], much, service))
@@ -169,6 +172,9 @@ func (p *Publisher) answer(t *account.Answers) int {
 	}
 	c := p.into(w.To)
 	c.pub.asked, c.pub.answers = false, true
+	// The requester chose the reply subject, and nobody's permissions were checked for it. Flow control is the only
+	// request whose reply has to reach a control subject.
+	c.pub.MayControl = w.Flow
 	c.subject = append(c.subject[:0], reply...)
 	c.reply = append(c.reply[:0], m.Reply...)
 	return p.goOn(c, m.Body[:m.Header], m.Body[m.Header:], false)

@@ -14,6 +14,10 @@ import (
 // Publisher is what one publishing connection carries along.
 type Publisher struct {
 	sublist.Batch
+	// MayControl lets the next messages reach control subjects. It is set for messages whose sender's permissions have
+	// been checked, and for the server's own requests.
+	MayControl bool
+
 	account *account.Account
 	cache   sublist.Cache
 	rnd     uint64
@@ -65,12 +69,6 @@ func (p *Publisher) Bind(acc *account.Account) {
 
 // Forget drops what is remembered of subjects: permissions have changed.
 func (p *Publisher) Forget() { p.cache.Forget() }
-
-// Lookup says what subj reaches and keeps the user's note of it. The result is
-// valid until the next call of Lookup or Publish.
-func (p *Publisher) Lookup(subj []byte) *sublist.Hit {
-	return p.cache.Lookup(&p.account.Subs, subj)
-}
 
 // next is xorshift64*: good enough to spread messages over the members of a
 // group, and private to the publisher.

@@ -158,7 +158,7 @@ func (c *asking) ask(ctx context.Context, header, request []byte) ([]byte, error
 		delete(c.waiting, reply)
 		c.mu.Unlock()
 	}()
-	if !c.client.Publish(authn.CalloutSubject, reply, header, request) {
+	if !c.client.Request(authn.CalloutSubject, reply, header, request) {
 		return nil, errors.New("too many requests wait")
 	}
 	select {

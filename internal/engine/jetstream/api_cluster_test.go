@@ -131,7 +131,7 @@ func (f *flock) system(subject, body string) (answer string) {
 		defer client.Close()
 		defer func() { _ = w.engine.Enable(account.New("SYS"), &everything) }()
 		client.Subscribe("reply", "", func(m *local.Msg) { answers <- string(m.Payload) })
-		client.Publish("$JS.API."+subject, "reply", nil, []byte(body))
+		client.Request("$JS.API."+subject, "reply", nil, []byte(body))
 	}
 	select {
 	case answer = <-answers:

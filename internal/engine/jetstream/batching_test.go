@@ -27,7 +27,7 @@ func (w *world) member(subject, id string, n int, last bool, body string) <-chan
 	if last {
 		header += "Nats-Batch-Commit: 1\r\n"
 	}
-	if !w.client.Publish(subject, reply, []byte(header+"\r\n"), []byte(body)) {
+	if !w.client.Request(subject, reply, []byte(header+"\r\n"), []byte(body)) {
 		w.t.Fatal("the client takes no more")
 	}
 	return c

@@ -46,7 +46,7 @@ func (c *conversion) publish() {
 // send makes a call without waiting for the answer, which needs the converted stream.
 func (c *conversion) send(call, body string) {
 	for _, w := range c.all() {
-		w.client.Publish("$JS.API."+call, "nobody", nil, []byte(body))
+		w.client.Request("$JS.API."+call, "nobody", nil, []byte(body))
 	}
 }
 

@@ -258,7 +258,7 @@ func (t *tenant) askLeader(ctx context.Context, e *entry) *jsapi.StreamInfo {
 	defer sub.Unsubscribe()
 	header := []byte("NATS/1.0\r\n" + hdrRevision + ": " + strconv.FormatUint(e.Revision, 10) + "\r\n\r\n")
 	for again := leaderAgain; ; again = min(2*again, time.Second) {
-		t.client.Publish(t.engine.call("$JS.API.STREAM.INFO."+e.Config.Name), reply, header, nil)
+		t.client.Request(t.engine.call("$JS.API.STREAM.INFO."+e.Config.Name), reply, header, nil)
 		wait := time.NewTimer(again)
 		select {
 		case info := <-answers:

@@ -69,7 +69,7 @@ func TestLeadersAreAnnounced(t *testing.T) {
 				defer client.Close()
 				client.Subscribe("$JS.EVENT.ADVISORY.>", "", func(m *local.Msg) { events <- m })
 				if acc.IsSystem {
-					stepDown = append(stepDown, func() { client.Publish("$JS.API.META.LEADER.STEPDOWN", "", nil, nil) })
+					stepDown = append(stepDown, func() { client.Request("$JS.API.META.LEADER.STEPDOWN", "", nil, nil) })
 				}
 			}
 		}

@@ -24,7 +24,7 @@ func (l *leader) bury(c *Consumer, seq, deliveries uint64, reason string) {
 		return // it has left the stream
 	}
 	if l.letters == nil {
-		l.inbox = "_INBOX." + newID() + "."
+		l.inbox = jsapi.DeadLetterInbox + newID() + "."
 		l.letters = s.tenant.client.Subscribe(l.inbox+"*.*", "", func(m *local.Msg) { s.buried(m) })
 	}
 	header := []byte("NATS/1.0\r\n")

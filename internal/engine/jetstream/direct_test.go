@@ -29,6 +29,7 @@ type asker struct {
 
 func newAsker(w *world, i int) *asker {
 	a := &asker{pub: broker.New(w.account, uint64(i))}
+	a.pub.MayControl = true
 	a.pub.Origin = a
 	inbox := fmt.Sprint("_INBOX.asker.", i)
 	w.account.Subscribe(sublist.NewSub(a, []byte(inbox), nil, nil))
@@ -109,7 +110,7 @@ func TestDirectGetOfNewerLevel(t *testing.T) {
 		{"6", ".kv.a", "", "412 Required Api Level"}, {"6", ".kv.a", "{}", "412 Required Api Level"}, {"x", "", `{"seq":1}`, "412 Required Api Level"},
 	} {
 		header := "NATS/1.0\r\n" + jsapi.HdrRequiredAPILevel + ": " + c.level + "\r\n\r\n"
-		w.client.Publish("$JS.API.DIRECT.GET.KV"+c.subject, "_INBOX.level", []byte(header), []byte(c.body))
+		w.client.Request("$JS.API.DIRECT.GET.KV"+c.subject, "_INBOX.level", []byte(header), []byte(c.body))
 		if answer := <-answers; !strings.Contains(answer, c.want) {
 			t.Errorf("level %s, %s %s: %q, want %q", c.level, c.subject, c.body, answer, c.want)
 		}

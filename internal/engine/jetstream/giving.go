@@ -111,9 +111,6 @@ type directSink Stream
 
 func (d *directSink) Deliver(run []wire.Msg, _ *sublist.Sub, b *sublist.Batch) (taken int) {
 	s := (*Stream)(d)
-	if b.Origin == nil {
-		return 0 // messages that a stream delivers are not requests
-	}
 	for i := range run {
 		m := &run[i]
 		if len(m.Reply) == 0 || s.leads.Load() && s.giveLast(m, b) || s.gather(m, b) {
@@ -240,7 +237,7 @@ func (s *Stream) passOn(g *gets) {
 	for i := range g.list {
 		one := &g.list[i]
 		if subject := string(g.at(one.subject)); !leaderless && s.tenant.listens(subject) {
-			s.tenant.client.Publish(subject, string(g.at(one.reply)), g.at(one.header), g.at(one.body))
+			s.tenant.client.Request(subject, string(g.at(one.reply)), g.at(one.header), g.at(one.body))
 		} else {
 			s.tenant.client.Publish(string(g.at(one.reply)), "", statusHeader("503 "+jsapi.ErrClusterNotAvail.Description), nil)
 		}

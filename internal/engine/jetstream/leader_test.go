@@ -48,7 +48,7 @@ func (w *tester) ask(subject, body string) <-chan string {
 	w.requests++
 	reply, c := fmt.Sprint("reply.", w.requests), make(chan string, 10)
 	w.client.Subscribe(reply, "", func(m *local.Msg) { c <- m.Reply + " " + string(m.Header) + string(m.Payload) })
-	w.client.Publish(subject, reply, nil, []byte(body))
+	w.client.Request(subject, reply, nil, []byte(body))
 	return c
 }
 

@@ -135,7 +135,7 @@ func (r *request) sendAgain() {
 	r.tenant.api.open.Add(-1)
 	times, _ := strconv.Atoi(string(wire.Field(r.msg.Header, hdrAgain))) // 0 if there is none
 	if times < againMax {
-		r.tenant.client.Publish(r.msg.Subject, r.msg.Reply, wire.SetField(nil, r.msg.Header, hdrAgain, strconv.AppendInt(nil, int64(times+1), 10)), r.msg.Payload)
+		r.tenant.client.Request(r.msg.Subject, r.msg.Reply, wire.SetField(nil, r.msg.Header, hdrAgain, strconv.AppendInt(nil, int64(times+1), 10)), r.msg.Payload)
 	}
 }
 

@@ -367,7 +367,7 @@ func TestStreamInMemoryGetsReplicas(t *testing.T) {
 			return nil
 		})
 		for _, w := range f.all() { // the stream has no leader yet that could respond
-			w.client.Publish("$JS.API.STREAM.UPDATE.S", "nobody", nil, []byte(`{"name":"S","subjects":["s"],"storage":"memory","allow_direct":true,"num_replicas":3}`))
+			w.client.Request("$JS.API.STREAM.UPDATE.S", "nobody", nil, []byte(`{"name":"S","subjects":["s"],"storage":"memory","allow_direct":true,"num_replicas":3}`))
 		}
 		time.Sleep(5 * time.Second)
 		f.expect("s", "meanwhile", `"seq":51}`)

@@ -168,7 +168,7 @@ func (u *user) until(subject, body string, want ...string) {
 				}
 			})
 			defer sub.Unsubscribe()
-			w.client.Publish(subject, reply, header, []byte(body))
+			w.client.Request(subject, reply, header, []byte(body))
 		}
 		for late := time.After(2 * time.Second); late != nil; {
 			select {

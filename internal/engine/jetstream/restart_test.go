@@ -84,7 +84,7 @@ func (w *world) publish(subject, header, body string) string {
 	answers, reply := make(chan string, 1), "_INBOX.publish"
 	sub := w.client.Subscribe(reply, "", func(m *local.Msg) { answers <- string(m.Payload) })
 	defer sub.Unsubscribe()
-	w.client.Publish(subject, reply, []byte("NATS/1.0\r\n"+header+"\r\n\r\n"), []byte(body))
+	w.client.Request(subject, reply, []byte("NATS/1.0\r\n"+header+"\r\n\r\n"), []byte(body))
 	return <-answers
 }
 

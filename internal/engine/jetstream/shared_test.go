@@ -170,7 +170,7 @@ func (f *flock) bridge(self consensus.Node, w *world) {
 		}
 		for other, o := range f.all() {
 			if other != self {
-				o.client.Publish(m.Subject, fmt.Sprint("bridge.", uint64(self), ".", m.Reply), wire.SetField(nil, m.Header, way, []byte("1")), m.Payload)
+				o.client.Request(m.Subject, fmt.Sprint("bridge.", uint64(self), ".", m.Reply), wire.SetField(nil, m.Header, way, []byte("1")), m.Payload)
 			}
 		}
 	})
@@ -250,7 +250,7 @@ func (f *flock) requestWith(header []byte, subject, body string) (answer string,
 		for self, w := range f.all() {
 			reply := fmt.Sprint("reply.", w.lastID.Add(1))
 			w.client.Subscribe(reply, "", func(m *local.Msg) { answers <- answered{string(m.Header) + string(m.Payload), self} })
-			if !w.client.Publish(subject, reply, header, []byte(body)) {
+			if !w.client.Request(subject, reply, header, []byte(body)) {
 				f.t.Fatal("the client takes no more")
 			}
 		}

@@ -130,7 +130,7 @@ func (s *simulation) disturb() {
 // order calls the API without waiting, because there may be no majority.
 func (s *simulation) order(call, body string) {
 	for _, w := range s.all() {
-		w.client.Publish("$JS.API."+call, "nobody", nil, []byte(body))
+		w.client.Request("$JS.API."+call, "nobody", nil, []byte(body))
 	}
 }
 
@@ -163,7 +163,7 @@ func (s *simulation) work() {
 				jobs <- job{m.Reply, string(m.Payload), w}
 			}
 		})
-		w.client.Publish("$JS.API.CONSUMER.MSG.NEXT.S.c", reply, nil, []byte(`{"batch":1,"expires":1000000000}`))
+		w.client.Request("$JS.API.CONSUMER.MSG.NEXT.S.c", reply, nil, []byte(`{"batch":1,"expires":1000000000}`))
 	}
 	late := time.After(2 * time.Second)
 	select {
@@ -174,7 +174,7 @@ func (s *simulation) work() {
 		confirmed := make(chan bool, 1)
 		reply := fmt.Sprint("worker.", j.at.lastID.Add(1))
 		j.at.client.Subscribe(reply, "", func(*local.Msg) { confirmed <- true })
-		j.at.client.Publish(j.ack, reply, nil, nil)
+		j.at.client.Request(j.ack, reply, nil, nil)
 		select {
 		case <-confirmed:
 			s.worked[j.body] = true

@@ -74,7 +74,7 @@ func TestWhatWaitsForASlowDisk(t *testing.T) {
 				other.api("STREAM.INFO.S", "", nil)
 			}
 			for i := range many {
-				if !w.client.Publish(c.subject, c.reply, nil, []byte(c.body)) {
+				if !w.client.Request(c.subject, c.reply, nil, []byte(c.body)) {
 					t.Fatal("the client takes no more")
 				}
 				if i%100 == 0 {

@@ -3,6 +3,7 @@ package jetstream
 import (
 	"fmt"
 
+	"dunlin/internal/core/perm"
 	"dunlin/internal/core/stream"
 	"dunlin/internal/core/sublist"
 	"dunlin/internal/engine/journal"
@@ -136,4 +137,8 @@ func (t *target) AfterProposed(run func()) {
 }
 
 // Send implements sourcing.Host.
-func (t *target) Send(subject, header []byte) { (*Stream)(t).send(subject, nil, header, nil) }
+func (t *target) Send(subject, header []byte) {
+	t.pub.MayControl = perm.IsFlowControl(subject) // the other side chose the subject
+	(*Stream)(t).send(subject, nil, header, nil)
+	t.pub.MayControl = false
+}

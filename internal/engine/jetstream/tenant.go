@@ -266,15 +266,8 @@ type apiSink tenant
 
 func (a *apiSink) Deliver(run []wire.Msg, _ *sublist.Sub, b *sublist.Batch) (taken int) {
 	t := (*tenant)(a)
-	if b.Origin == nil {
-		return 0 // what a stream delivers or republishes is not a request, because no user's permissions apply to it
-	}
-	answers := local.Sent(b.Origin) // from the server itself, messages without a reply subject are not requests
 	for i := range run {
 		m := &run[i]
-		if answers && len(m.Reply) == 0 {
-			continue
-		}
 		if name, subj, ok := jsapi.ParseDirectLast(m.Subject); ok && len(m.Body) == m.Header {
 			if s := t.stream(name); s != nil && s.getLast(subj, m, b) {
 				taken++

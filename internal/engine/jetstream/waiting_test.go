@@ -173,7 +173,7 @@ func TestLeaderBeforeItsRoute(t *testing.T) {
 			if strings.Contains(w.call("$JS.API.STREAM.NAMES", ""), `"err_code":10008`) { // otherwise it is the leader
 				refused++
 				time.AfterFunc(time.Second, func() { f.apart.Store(false) })
-				w.client.Publish("$JS.API.STREAM.NAMES", "reply", nil, nil)
+				w.client.Request("$JS.API.STREAM.NAMES", "reply", nil, nil)
 				time.Sleep(1500 * time.Millisecond)
 				if sent.Load() != 3 {
 					t.Errorf("one call was refused after %s, and the other sent %d times instead of twice", time.Since(asked), sent.Load()-1)

@@ -73,7 +73,7 @@ func (w *world) ask(subject, body string) <-chan string {
 	c := make(chan string, 1000)
 	reply := fmt.Sprint("_INBOX.", w.lastID.Add(1))
 	w.client.Subscribe(reply, "", func(m *local.Msg) { c <- m.Reply + "\n" + string(m.Header) + string(m.Payload) })
-	if !w.client.Publish(subject, reply, nil, []byte(body)) {
+	if !w.client.Request(subject, reply, nil, []byte(body)) {
 		w.t.Fatal("the client takes no more")
 	}
 	return c

@@ -36,7 +36,7 @@ type Msg struct {
 // Respond publishes the reply to m; without a reply subject, it does nothing.
 func (m *Msg) Respond(header, payload []byte) {
 	if m.Reply != "" {
-		m.client.send(m.Reply, "", header, payload)
+		m.client.send(m.Reply, "", header, payload, false)
 	}
 }
 
@@ -68,6 +68,7 @@ type Client struct {
 type item struct {
 	handler Handler
 	msg     Msg
+	control bool // see Request
 }
 
 func (i *item) size() int { return len(i.msg.Header) + len(i.msg.Payload) }
@@ -204,9 +205,16 @@ func (c *Client) Wanted(subj string) bool {
 	return !others.Empty()
 }
 
-// Publish queues a message for sending. It copies the arguments. It returns false if too much is waiting.
+// Publish queues a message for sending. It copies the arguments. It returns false if too much is waiting. The
+// message never reaches a control subject (perm.IsControl), so subj may come from a user.
 func (c *Client) Publish(subj, reply string, header, payload []byte) bool {
-	return c.add(nil, Msg{Subject: subj, Reply: reply, Header: header, Payload: payload})
+	return c.add(item{msg: Msg{Subject: subj, Reply: reply, Header: header, Payload: payload}})
+}
+
+// Request is Publish for API calls, acknowledgements and system requests. Servers execute them without checking any
+// permissions, so subj must be the server's own choice, or one that a user was allowed to publish to.
+func (c *Client) Request(subj, reply string, header, payload []byte) bool {
+	return c.add(item{msg: Msg{Subject: subj, Reply: reply, Header: header, Payload: payload}, control: true})
 }
 
 // Settle returns when everything published before has been sent, or when ctx is done.
@@ -216,7 +224,7 @@ func (c *Client) Settle(ctx context.Context) {
 		c.pub.FlushAll()
 		close(done)
 	}
-	if c.add(last, Msg{}) {
+	if c.add(item{handler: last}) {
 		select {
 		case <-done:
 		case <-ctx.Done():
@@ -227,13 +235,8 @@ func (c *Client) Settle(ctx context.Context) {
 // Take calls handler for m as if the client had subscribed to it, for callers that choose handlers by more than the
 // subject. It returns false if too much is waiting.
 func (c *Client) Take(handler Handler, m *wire.Msg) bool {
-	return c.add(handler, Msg{Subject: string(m.Subject), Reply: string(m.Reply), Header: m.Body[:m.Header], Payload: m.Body[m.Header:]})
-}
-
-// Sent reports whether origin is a Client, which means that the server itself has published the message.
-func Sent(origin sublist.Sink) bool {
-	_, own := origin.(*sink)
-	return own
+	msg := Msg{Subject: string(m.Subject), Reply: string(m.Reply), Header: m.Body[:m.Header], Payload: m.Body[m.Header:]}
+	return c.add(item{handler: handler, msg: msg})
 }
 
 // Deliver implements sublist.Sink.
@@ -250,8 +253,8 @@ func (s *sink) Deliver(run []wire.Msg, _ *sublist.Sub, b *sublist.Batch) (taken 
 }
 
 // add adds a message to the queue, with copies of header and payload.
-func (c *Client) add(h Handler, m Msg) bool {
-	i := item{h, m}
+func (c *Client) add(i item) bool {
+	m := i.msg
 	i.msg.client = c
 	c.mu.Lock()
 	if c.closed || len(c.queue) >= queueMax || c.bytes > 0 && c.bytes+i.size() > bytesMax {
@@ -294,7 +297,7 @@ func (c *Client) work(ctx context.Context) {
 			if batch[i].handler != nil {
 				batch[i].handler(m)
 			} else {
-				c.send(m.Subject, m.Reply, m.Header, m.Payload)
+				c.send(m.Subject, m.Reply, m.Header, m.Payload, batch[i].control)
 			}
 		}
 		c.pub.FlushAll()
@@ -303,7 +306,8 @@ func (c *Client) work(ctx context.Context) {
 }
 
 // send publishes immediately. Only the working goroutine may call it.
-func (c *Client) send(subj, reply string, header, payload []byte) {
+func (c *Client) send(subj, reply string, header, payload []byte, control bool) {
+	c.pub.MayControl = control
 	var m wire.Msg
 	c.tail = m.Compose(c.tail, []byte(subj), []byte(reply), header, payload)
 	m.Copied = true

@@ -4,7 +4,7 @@
 // Owns: the queue between publishers and handlers, running the handlers, the encodings of what the server publishes.
 // Does not own: the answers (the handlers of other packages).
 //
-// Concurrency: any goroutine may call Subscribe, Publish and Close. The handlers of a Client run one after the other,
+// Concurrency: any goroutine may call Subscribe, Publish, Request and Close. The handlers of a Client run one after the other,
 // in a goroutine that exists while something is waiting. A handler may publish and subscribe.
 //
 // Invariants: the queue is limited; further messages are refused and counted, and a requester gets the error that there

@@ -89,7 +89,7 @@ func (s *Source) send(to string, body []byte) {
 		identity := string(wire.Field(m.Header, jsapi.HdrStreamIdentity))
 		s.to.Do(func() { s.answered(reply, identity, &a) })
 	})
-	s.to.Client.Publish(to, reply, header, body)
+	s.to.Client.Request(to, reply, header, body)
 }
 
 func (s *Source) consumerConfig(deliver string) jsapi.ConsumerConfig {

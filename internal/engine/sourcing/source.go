@@ -208,7 +208,7 @@ func (s *Source) Delete() {
 	if name == "" {
 		name = s.name()
 	}
-	s.to.Client.Publish(s.api()+".CONSUMER.DELETE."+s.config.Name+"."+name, replySubject(), nil, nil)
+	s.to.Client.Request(s.api()+".CONSUMER.DELETE."+s.config.Name+"."+name, replySubject(), nil, nil)
 }
 
 // retry requests a new consumer later, with increasing delays.

@@ -148,7 +148,7 @@ func (s *System) settleAll(ctx context.Context) {
 // does not ask again.
 func (s *System) settle(id string) {
 	if subj := fmt.Sprintf(lookupSubject, id); s.Servers() > 1 && s.accounts.Wanted(subj) {
-		s.accounts.Publish(subj, s.settleInbox(id), nil, nil)
+		s.accounts.Request(subj, s.settleInbox(id), nil, nil)
 	}
 }
 

@@ -74,7 +74,7 @@ func (s *System) Gather(ctx context.Context, requests ...Request) ([]Answers, er
 		g := &gathering{began: time.Now(), wanted: s.Servers(), done: make(chan struct{})}
 		client, inbox := s.expect(g)
 		defer s.gatherings.forget(inbox)
-		if !client.Publish("$SYS.REQ.SERVER.PING."+r.Name, inbox, nil, body) {
+		if !client.Request("$SYS.REQ.SERVER.PING."+r.Name, inbox, nil, body) {
 			return nil, errors.New("too many requests to other servers are waiting; try again in a few seconds")
 		}
 		waiting = append(waiting, g)

@@ -143,7 +143,7 @@ func (s *System) ask(ctx context.Context, by *local.Client, subj string, payload
 		delete(in.waiting, inbox)
 		in.mu.Unlock()
 	}()
-	by.Publish(subj, inbox, nil, payload)
+	by.Request(subj, inbox, nil, payload)
 	for {
 		select {
 		case answer := <-answers:

@@ -155,7 +155,11 @@ func (s *System) send(by *local.Client, subj, reply string, make func(*sysapi.Se
 		s.Log.Error("Cannot encode an event", "subject", subj, "error", err)
 		return
 	}
-	by.Publish(subj, reply, nil, text)
+	if reply == "" { // an event, or a response to a subject that the requester chose
+		by.Publish(subj, "", nil, text)
+		return
+	}
+	by.Request(subj, reply, nil, text)
 }
 
 // number sets the next sequence number in info. The caller holds order.

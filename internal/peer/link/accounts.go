@@ -8,6 +8,7 @@ import (
 	"dunlin/internal/core/account"
 	"dunlin/internal/core/forward"
 	"dunlin/internal/core/interest"
+	"dunlin/internal/core/perm"
 	"dunlin/internal/core/sublist"
 	"dunlin/internal/engine/broker"
 	"dunlin/internal/proto/jsapi"
@@ -220,6 +221,8 @@ func (c *Conn) Publish(in *Account, m *wire.Msg, queues [][]byte, alone bool) {
 		}
 		defer p.EndTrace()
 	}
+	own, seen, delivery := jsapi.CutSeen(m.Reply)
+	p.MayControl = !delivery && (!home && !in.remaps || isRequest(m))
 	mapped := false
 	if in.remaps {
 		wanted := true
@@ -228,7 +231,7 @@ func (c *Conn) Publish(in *Account, m *wire.Msg, queues [][]byte, alone bool) {
 		}
 	}
 	hit := p.Lookup(m.Subject)
-	if own, seen, ok := jsapi.CutSeen(m.Reply); ok {
+	if delivery {
 		p.Settle()
 		p.SetAddress(m.Subject)
 		defer p.SetAddress(nil)
@@ -251,6 +254,10 @@ func (c *Conn) Publish(in *Account, m *wire.Msg, queues [][]byte, alone bool) {
 		p.Publish(m, hit, later)
 	}
 }
+
+// isRequest reports whether this server's mappings and imports may turn m into a control message. The other server does
+// not know them, so it has only held back its own messages to subjects that are control subjects there.
+func isRequest(m *wire.Msg) bool { return jsapi.IsRequestReply(m.Reply) || perm.IsControl(m.Subject) }
 
 // beginTrace reports whether m may be published.
 func (c *Conn) beginTrace(p *broker.Publisher, m *wire.Msg) bool {

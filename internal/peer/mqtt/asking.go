@@ -82,7 +82,7 @@ func (h *Hub) ask(ctx context.Context, from *local.Client, q *question, subj str
 	n := h.asked
 	h.requests[n] = q
 	h.mu.Unlock()
-	from.Publish(subj, string(h.reply(nil, 0, toRequest, n)), header, body)
+	from.Request(subj, string(h.reply(nil, 0, toRequest, n)), header, body)
 	for {
 		select {
 		case a := <-q.answers:

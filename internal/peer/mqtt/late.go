@@ -100,7 +100,7 @@ func (h *Hub) repeatLate(ctx context.Context) {
 // holdOn has the consumers of groups wait longer for these acknowledgements, or another member would get the messages.
 func (h *Hub) holdOn(acks []string) {
 	for _, to := range acks {
-		h.client.Publish(to, "", nil, []byte(stillWorks))
+		h.client.Request(to, "", nil, []byte(stillWorks))
 	}
 }
 
@@ -131,7 +131,7 @@ func (g *groupAcks) send(h *Hub, to []string) {
 }
 
 func (g *groupAcks) publish(h *Hub, n uint64) {
-	h.client.Publish(g.open[n].to, string(h.reply(nil, 0, confirmed, n)), nil, []byte(ackFinished))
+	h.client.Request(g.open[n].to, string(h.reply(nil, 0, confirmed, n)), nil, []byte(ackFinished))
 }
 
 func (g *groupAcks) confirm(n uint64) {

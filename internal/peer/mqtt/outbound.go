@@ -114,7 +114,7 @@ func (d *device) goOnReading() {
 func (d *device) ask(stream string, kind byte, n uint64, q *nextRequest) {
 	body, err := json.Marshal(q)
 	if err == nil {
-		d.hub.reader.Publish(getFrom(stream), string(d.hub.reply(nil, d.c.ID(), kind, n)), nil, body)
+		d.hub.reader.Request(getFrom(stream), string(d.hub.reply(nil, d.c.ID(), kind, n)), nil, body)
 	}
 }
 

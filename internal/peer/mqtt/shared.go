@@ -97,7 +97,7 @@ func (m *member) pull() {
 		return
 	}
 	m.asked = room
-	m.d.hub.client.Publish(m.next, m.inbox, nil, fmt.Appendf(nil, `{"batch":%d,"expires":%d}`, room, pullWait))
+	m.d.hub.client.Request(m.next, m.inbox, nil, fmt.Appendf(nil, `{"batch":%d,"expires":%d}`, room, pullWait))
 }
 
 // room is how many more messages the client takes that it has to acknowledge.
@@ -149,8 +149,11 @@ func (m *member) take(one *wire.Msg) (over bool) {
 	plain := bytes.TrimPrefix(one.Subject, []byte(storing))
 	sub := d.memberSub(m)
 	to, ok := jsapi.ParseAckAddress(one.Reply)
-	if sub == nil || !ok || d.room() == 0 || !d.c.MayReceive(plain) {
-		d.hub.client.Publish(string(one.Reply), "", nil, []byte(nakAtOnce))
+	if !ok {
+		return false // the consumer has not sent it
+	}
+	if sub == nil || d.room() == 0 || !d.c.MayReceive(plain) {
+		d.hub.client.Request(string(one.Reply), "", nil, []byte(nakAtOnce))
 		return false
 	}
 	qos := sub.QoS
@@ -165,7 +168,7 @@ func (m *member) take(one *wire.Msg) (over bool) {
 	out := mqttwire.Message{QoS: qos, ID: id}
 	sent, _, over := d.write(one, plain, sub, &out)
 	if !sent { // nobody can send it to this client
-		d.hub.client.Publish(reply, "", nil, []byte(ackFinished))
+		d.hub.client.Request(reply, "", nil, []byte(ackFinished))
 		return over
 	}
 	if d.taken == nil {
@@ -200,7 +203,7 @@ func (d *device) finish(t mqttwire.Type, id uint16, code byte) bool {
 		d.hub.acks.send(d.hub, []string{g.ack})
 		g.ack = ""
 	default:
-		d.hub.client.Publish(g.ack, "", nil, []byte(ackFinished))
+		d.hub.client.Request(g.ack, "", nil, []byte(ackFinished))
 	}
 	d.pull()
 	return true
@@ -227,7 +230,7 @@ func (d *device) giveBack() (own []ownFlight) {
 		case g.qos == 2 && d.lasting:
 			own = append(own, d.keepOwn(id, g))
 		case g.ack != "":
-			d.hub.client.Publish(g.ack, "", nil, []byte(nakAtOnce))
+			d.hub.client.Request(g.ack, "", nil, []byte(nakAtOnce))
 		}
 	}
 	d.taken = nil
@@ -291,7 +294,7 @@ func (d *device) goOn(own []ownFlight) {
 
 // askOwn reads a message from the log that the client may have.
 func (d *device) askOwn(id uint16, g *taken) {
-	d.hub.reader.Publish(getFrom(messagesStream), string(d.hub.reply(nil, d.c.ID(), finishing, uint64(id))), nil, []byte(`{"seq":`+strconv.FormatUint(g.seq, 10)+`}`))
+	d.hub.reader.Request(getFrom(messagesStream), string(d.hub.reply(nil, d.c.ID(), finishing, uint64(id))), nil, []byte(`{"seq":`+strconv.FormatUint(g.seq, 10)+`}`))
 }
 
 // sendOwn sends it again.
@@ -339,7 +342,7 @@ func (d *device) renew() {
 		if g.asked {
 			d.askOwn(id, g)
 		} else if g.ack != "" {
-			d.hub.client.Publish(g.ack, "", nil, []byte(stillWorks))
+			d.hub.client.Request(g.ack, "", nil, []byte(stillWorks))
 		}
 	}
 	d.pull()

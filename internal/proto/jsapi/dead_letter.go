@@ -21,6 +21,9 @@ const (
 	HdrDeadDeliveries = "Dunlin-Dead-Deliveries"
 )
 
+// DeadLetterInbox begins the reply subjects of dead letters.
+const DeadLetterInbox = "_INBOX.dead-letter."
+
 // Reasons of dead letters.
 const (
 	DeadExhausted  = "max_deliver"
