@@ -96,7 +96,7 @@ func (p *Publisher) into(acc *account.Account) *crossing {
 		p.across = append(p.across, &crossing{pub: pub})
 	}
 	c := p.across[at]
-	c.pub.Now = p.Now
+	c.pub.Now, c.pub.foreign = p.Now, p.foreign || acc != p.account
 	return c
 }
 
@@ -211,6 +211,7 @@ func (p *Publisher) goOn(c *crossing, header, payload []byte, traced bool) int {
 	if _, wanted := other.Remap(&m, p.Cluster); !wanted || t != nil && !t.enter(p, c, &m) {
 		return 0
 	}
+	other.CheckDestinations(&m)
 	hit := other.Lookup(m.Subject)
 	if p.to != nil {
 		other.SetAddress(m.Subject)

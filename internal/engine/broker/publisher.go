@@ -45,6 +45,7 @@ type Publisher struct {
 	Own       sublist.Flusher
 	across    []*crossing // the accounts that messages went on to
 	crossings int         // accounts that lie behind
+	foreign   bool        // its messages come from another account
 	asked     bool        // its message is a request that came by an import
 	answers   bool        // its message answers a request of this account
 	shared    Detail      // what that import shares of the requester

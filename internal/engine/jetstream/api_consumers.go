@@ -105,6 +105,9 @@ func (r *request) setConsumer(s *Stream, q *jsapi.CreateConsumerRequest, unnamed
 	if refused == nil && barred && (old == nil || old.Saved.Config.DeliverSubject != c.DeliverSubject) {
 		refused = jsapi.ErrConsumerCreate.With(fmt.Sprintf("permissions violation for delivery to %q", c.DeliverSubject))
 	}
+	if refused == nil {
+		refused = r.checkConsumerDeadLetter(c, old)
+	}
 	if refused != nil {
 		r.fail(refused)
 		return

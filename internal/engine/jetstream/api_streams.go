@@ -15,7 +15,7 @@ import (
 
 func (r *request) createStream() {
 	var q jsapi.StreamConfigRequest
-	if !r.decode(&q) {
+	if !r.decode(&q) || !r.allowsDeadLetter(&q.StreamConfig) {
 		return
 	}
 	if q.Name != r.to.Stream {
@@ -66,7 +66,7 @@ func (t *tenant) streamAction(action, name string) []byte {
 
 func (r *request) updateStream() {
 	var q jsapi.StreamConfigRequest
-	if !r.decode(&q) {
+	if !r.decode(&q) || !r.allowsDeadLetter(&q.StreamConfig) {
 		return
 	}
 	s := r.tenant.stream([]byte(r.to.Stream))

@@ -73,7 +73,7 @@ func (r *request) restoreStream() {
 		r.fail(jsapi.ErrBadRequest)
 		return
 	}
-	if !r.decode(&q) {
+	if !r.decode(&q) || !r.allowsDeadLetter(&q.Config) {
 		return
 	}
 	t, config := r.tenant, &q.Config

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"dunlin/internal/core/sublist"
+	"dunlin/internal/engine/broker"
 	"dunlin/internal/peer/conn"
 	"dunlin/internal/proto/sysapi"
 	"dunlin/internal/proto/wire"
@@ -144,6 +145,8 @@ func (c *Client) Publish(m *wire.Msg) bool {
 	c.publish(m)
 	return !c.refused
 }
+
+var _ broker.Sender = (*Client)(nil)
 
 // MayPublish reports whether the client may publish to subj.
 func (c *Client) MayPublish(subj []byte) bool { return c.judge(c.grant.Load(), subj) == allowed }

@@ -330,9 +330,10 @@ func (c *Client) publish(m *wire.Msg) {
 	if opts.Verbose {
 		c.reply(okLine)
 	}
+	configures := p.CheckDestinations(m)
 	// The next message of the same kind needs no checks and no response. The publisher knows whether it can be batched
 	// with this one.
-	c.alike = hit.Verdict == allowed && !opts.Verbose && !opts.Pedantic && !p.Remaps(came)
+	c.alike = hit.Verdict == allowed && !opts.Verbose && !opts.Pedantic && !configures && !p.Remaps(came)
 	// From here on, the number of recipients only matters if there is a reply subject.
 	asks := opts.NoResponders && len(m.Reply) > 0
 	if p.Publish(m, hit, !asks && !c.cfg.Trace) == 0 && asks {

@@ -18,12 +18,18 @@ type outlet struct{ conn *Conn }
 var (
 	_ sublist.FarSink = (*outlet)(nil)
 	_ broker.Witness  = (*outlet)(nil)
+	_ broker.Sender   = (*outlet)(nil)
 )
 
 // Identify implements broker.Witness.
 func (o *outlet) Identify(*sublist.Sub) broker.Identity {
 	p := o.conn.peer.Load()
 	return broker.Identity{ID: o.conn.ID, Name: p.name, Traces: p.traces}
+}
+
+// MayPublish implements broker.Sender.
+func (o *outlet) MayPublish(subj []byte) bool {
+	return o.conn.rights.Load().in.CanSubscribe(subj, nil)
 }
 
 // Distance implements sublist.FarSink.

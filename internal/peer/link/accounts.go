@@ -229,6 +229,7 @@ func (c *Conn) Publish(in *Account, m *wire.Msg, queues [][]byte, alone bool) {
 		if mapped, wanted = p.Remap(m, p.Cluster); !wanted {
 			return
 		}
+		p.CheckDestinations(m)
 	}
 	hit := p.Lookup(m.Subject)
 	if delivery {
