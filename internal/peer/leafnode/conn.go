@@ -1,6 +1,7 @@
 package leafnode
 
 import (
+	"cmp"
 	"fmt"
 	"log/slog"
 	"net"
@@ -61,6 +62,7 @@ type Conn struct {
 	request *authn.Request
 	account *account.Account
 	teller  *announce.Teller
+	site    string // the name of this side: see logCopy
 
 	peer     atomic.Pointer[peer]   // nil until it is known
 	mode     atomic.Pointer[string] // of compression; nil before it is negotiated
@@ -201,6 +203,7 @@ const firstPing = time.Second
 // accepted starts normal operation after the handshake.
 func (c *Conn) accepted(p *peer, r *rights) {
 	r.streams = p.streams && c.cfg.Streams
+	c.site = cmp.Or(c.nodes.server.Cluster(), c.cfg.Info.ServerName)
 	c.peer.Store(p)
 	c.rights.Store(r)
 	if r.replies != nil {
@@ -328,17 +331,27 @@ func (c *Conn) message() {
 		c.answers.Open(m.Reply, c.Now())
 		c.Unlock()
 	}
+	if _, ok := c.rights.Load().copiedTopic(m.Subject); ok {
+		*m = logCopy(m, c.peer.Load().site())
+	}
 	c.Publish(c.in, m, c.parser.Queues, false)
 }
 
 func (c *Conn) mayCome(m *wire.Msg) bool {
-	if c.rights.Load().private(m.Subject) {
+	r := c.rights.Load()
+	if r.private(m.Subject) {
 		return false
 	}
-	if in := c.rights.Load().in; in == nil || in.CanSubscribe(m.Subject, nil) {
+	if r.in == nil {
 		return true
 	}
-	if c.rights.Load().replies == nil {
+	if topic, ok := r.copiedTopic(m.Subject); ok && !r.in.CanSubscribe(topic, nil) {
+		return false
+	}
+	if r.in.CanSubscribe(m.Subject, nil) {
+		return true
+	}
+	if r.replies == nil {
 		return false
 	}
 	c.Lock()

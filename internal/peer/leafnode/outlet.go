@@ -87,6 +87,10 @@ func (o *outlet) append(m *wire.Msg, queues []string, b *sublist.Batch) bool {
 	if m.Header > 0 && !c.peer.Load().headers {
 		m = routewire.WithoutHeader(m)
 	}
+	if _, ok := c.rights.Load().copiedTopic(m.Subject); ok {
+		copied := logCopy(m, c.site)
+		m = &copied
+	}
 	if c.oversized(m) {
 		return false
 	}

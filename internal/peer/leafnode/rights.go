@@ -19,12 +19,15 @@ type rights struct {
 
 // private reports whether the messages of subj, or all that a subscription to it matches, must stay on their side. If
 // both sides have streams, this includes requests to them, because both would answer. Each side has its own domain, and
-// is reached at $JS.<domain>.API.
+// is reached at $JS.<domain>.API. The same goes for what each side stores for its MQTT clients.
 func (r *rights) private(subj []byte) bool {
 	if len(subj) == 0 || subj[0] != '$' {
 		return false
 	}
 	if r.streams {
+		if isMQTTState(subj) {
+			return true
+		}
 		for _, prefix := range [...]string{"$JS.API.", "$KV.", "$OBJ."} {
 			if bytes.HasPrefix(subj, []byte(prefix)) {
 				return true
@@ -114,6 +117,9 @@ func (r *rights) lets(subj []byte, queues []string) bool {
 	}
 	if r.out == nil {
 		return true
+	}
+	if topic, ok := r.copiedTopic(subj); ok && !r.out.CanSubscribe(topic, nil) {
+		return false
 	}
 	if len(queues) == 0 {
 		return r.out.CanSubscribe(subj, nil)

@@ -168,8 +168,11 @@ func (h *Hub) clean(ctx context.Context) {
 // message was stored. The stream recognises that by the message's id, which it forgets when the message is purged.
 const repeatMax = time.Minute
 
-// repeats reports whether clients publish with QoS 2.
+// repeats reports whether clients may publish with QoS 2.
 func (h *Hub) repeats(ctx context.Context) bool {
+	if h.account.Leaves != nil {
+		return true // clients across a leaf node connection leave no trace in the sessions here
+	}
 	list, err := h.read(ctx, SessionsStream, &nextRequest{Seq: 1, Subjects: []string{half + ">"}, Batch: 1})
 	return err != nil || len(list) > 0
 }
