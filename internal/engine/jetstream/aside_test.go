@@ -94,12 +94,13 @@ func TestPowerFailsWhileACloneIsSetAside(t *testing.T) {
 			crash := original.Changes() + at
 			original.CrashAt(crash)
 			f.withholdRoster(0)
-			time.Sleep(2 * time.Second)
+			time.Sleep(time.Second)
 			reached = original.Changes() >= crash
 			f.start(3, f.kill(3))
 			time.Sleep(3 * time.Second)
 			f.until("$JS.API.STREAM.DELETE.S", "", `"success":true`)
-			f.servesOriginal()
+			time.Sleep(100 * time.Millisecond)
+			f.expect("$JS.API.STREAM.INFO.S", "", `"messages":2,`)
 		})
 	}
 }

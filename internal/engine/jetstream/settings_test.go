@@ -3,6 +3,7 @@ package jetstream_test
 import (
 	"encoding/binary"
 	"fmt"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -58,18 +59,16 @@ func TestLeaderWithOldSettings(t *testing.T) {
 				time.Sleep(5 * time.Second)
 				f.lead(1)
 				var fs *disk.Mem
+				msgs, size := 20, 10
 				if c.away {
+					msgs, size = 200, 40_000 // more than the journals keep
 					fs = f.kill(3)
 				}
 				f.only(1, 2).until("$JS.API.STREAM.UPDATE.S", limited("new", -1), `"max_msgs":-1`)
-				for n := range 20 {
-					f.expect("new", fmt.Sprintf("%20000d", n), fmt.Sprintf(`"seq":%d}`, n+1))
+				for n := range msgs {
+					f.expect("new", strings.Repeat("x", size), fmt.Sprintf(`"seq":%d}`, n+1))
 				}
 				if c.away {
-					time.Sleep(2 * time.Minute)
-					for self := range f.all() { // a restart forgets the released entries
-						f.start(self, f.kill(self))
-					}
 					f.start(3, fs)
 				}
 				c.then(f)
@@ -78,13 +77,13 @@ func TestLeaderWithOldSettings(t *testing.T) {
 					t.Fatal("the server has needed no copy")
 				}
 				f.lead(3)
-				f.expect("$JS.API.STREAM.INFO.S", "", `"messages":20,`)
+				f.expect("$JS.API.STREAM.INFO.S", "", fmt.Sprintf(`"messages":%d,`, msgs))
 				f.expect("$JS.API.STREAM.INFO.S", "", `"max_msgs":-1`)
-				f.expect("new", "later", `"seq":21}`)
+				f.expect("new", "later", fmt.Sprintf(`"seq":%d}`, msgs+1))
 
 				f.withholdRoster(0)
 				time.Sleep(5 * time.Second)
-				f.expect("$JS.API.STREAM.INFO.S", "", `"messages":21,`)
+				f.expect("$JS.API.STREAM.INFO.S", "", fmt.Sprintf(`"messages":%d,`, msgs+1))
 				f.until("$JS.API.STREAM.UPDATE.S", limited("new", 7), `"messages":7,`)
 			})
 		})
