@@ -105,25 +105,36 @@ func TestMQTTMessagesCrossLeafConnection(t *testing.T) {
 	}
 }
 
-func TestMQTTStateStaysAtItsSite(t *testing.T) {
+func TestMQTTRetainedMessagesCrossLeafConnection(t *testing.T) {
 	t.Parallel()
-	sites := mqttSites(t, jetStreamDomain(t, "center"), jetStreamDomain(t, "edge"), "")
+	sites := mqttSites(t, jetStreamDomain(t, "center"), jetStreamDomain(t, "edge"), "deny_exports: [x], deny_imports: [x]")
 	var writers [2]*testkit.MQTT
 	for i, s := range sites {
 		writers[i] = testkit.JoinMQTT(t, s.MQTTAddr(), "writer")
 	}
 	syncSites(t, sites)
-	for i, s := range sites {
-		writers[i].Send(0x33, "r", 0, 1, []byte(s.Name()))
-		writers[i].Want(0x40, 0, 1)
-		syncSites(t, sites)
+	retain := func(m *testkit.MQTT, topic, payload string) {
+		m.Send(0x33, topic, 0, 1, []byte(payload))
+		m.Want(0x40, 0, 1)
 	}
+	for i, s := range sites {
+		retain(writers[i], "x", s.Name())
+		retain(writers[i], "r", s.Name())
+		syncSites(t, sites)
+		retain(writers[1-i], "z", "") // once this is acknowledged, the copies before it are stored too
+	}
+	for _, s := range sites {
+		wantMQTT(t, persistentMQTT(t, s, "shared", "r", 1), sites[1].Name())
+		wantMQTT(t, persistentMQTT(t, s, "denied", "x", 1), s.Name())
+	}
+}
+
+func TestMQTTSessionsStayAtTheirSite(t *testing.T) {
+	t.Parallel()
+	sites := mqttSites(t, jetStreamDomain(t, "center"), jetStreamDomain(t, "edge"), "")
 	var devices [2]*testkit.MQTT
 	for i, s := range sites {
 		devices[i] = persistentMQTT(t, s, "lamp", "t", 1)
-		devices[i].Send(0x82, 0, 2, "r", 1)
-		devices[i].Want(0x90, 0, 2, 1)
-		wantMQTT(t, devices[i], s.Name())
 		syncSites(t, sites)
 	}
 	devices[0].Sync() // the same client ID at the other site has not taken the session over

@@ -10,11 +10,12 @@ import (
 )
 
 // If both sides have streams, each has its own MQTT sessions, retained messages and log of messages, under the same
-// subjects and stream names. Only a copy of each message with QoS 1 or 2 crosses, for the other side's log. That is
-// also how nats-server gets these messages to its subscribers.
+// subjects and stream names. Only copies cross, for the other side to store: of each message with QoS 1 or 2, and of
+// each retained message. That is also how nats-server gets these messages to its subscribers.
 const (
 	mqttPrefix  = "$MQTT."
 	mqttMessage = "$MQTT.msgs."  // followed by the subject of the topic
+	mqttRetain  = "$MQTT.rmsgs." // followed by the subject of the topic
 	mqttReply   = "$MQTT.reply." // responses to requests of MQTT clients
 	mqttInbox   = "$MQTT.to."    // responses to a server, which may have called the API of another domain
 	mqttAck     = "$JS.ACK.$MQTT_"
@@ -25,20 +26,28 @@ func isMQTTState(subj []byte) bool {
 	if !bytes.HasPrefix(subj, []byte(mqttPrefix)) {
 		return bytes.HasPrefix(subj, []byte(mqttAck))
 	}
-	return !bytes.HasPrefix(subj, []byte(mqttMessage)) && !bytes.HasPrefix(subj, []byte(mqttReply)) &&
-		!bytes.HasPrefix(subj, []byte(mqttInbox))
+	_, copied := cutTopic(subj)
+	return !copied && !bytes.HasPrefix(subj, []byte(mqttReply)) && !bytes.HasPrefix(subj, []byte(mqttInbox))
 }
 
-// copiedTopic returns the subject of the topic, if a message to subj is a copy for the other side's MQTT log.
+// cutTopic returns the subject of the topic, if subj is where a message or a retained message is stored.
+func cutTopic(subj []byte) (topic []byte, ok bool) {
+	if topic, ok = bytes.CutPrefix(subj, []byte(mqttMessage)); ok {
+		return topic, true
+	}
+	return bytes.CutPrefix(subj, []byte(mqttRetain))
+}
+
+// copiedTopic returns the subject of the topic, if a message to subj is a copy for the other side's MQTT storage.
 func (r *rights) copiedTopic(subj []byte) (topic []byte, ok bool) {
 	if !r.streams {
 		return nil, false
 	}
-	return bytes.CutPrefix(subj, []byte(mqttMessage))
+	return cutTopic(subj)
 }
 
-// logCopy returns m, which comes from site, as the other side's MQTT log has to get it. Both ends of a connection do
-// this, because either may be the only one that can.
+// logCopy returns the copy of m, which comes from site, that the other side stores. Both ends of a connection make
+// it, because the other end may be an older version or nats-server.
 //
 // The copy has no reply subject: only the publisher's own log may acknowledge a message. The message IDs of QoS 2 are
 // only unique at one site, so the other log would drop some as duplicates. The copy's ID depends on the site too, and on
