@@ -235,6 +235,9 @@ func (s *Stream) Deliver(run []wire.Msg, sub *sublist.Sub, b *sublist.Batch) int
 
 // stored is the part of a header that a stream stores: neither the client that sent the message from another account,
 // nor a status, which would have a different meaning for the clients that read it.
+//
+// A header with fields for the stream gets its empty line if it lacks one. The state machine may add a field after it has
+// checked the others, and that would otherwise become part of the last value.
 func stored(header []byte) []byte {
 	const version, end = "NATS/1.0", "\r\n"
 	if len(header) == 0 {
@@ -242,7 +245,8 @@ func stored(header []byte) []byte {
 	}
 	rest, versioned := bytes.CutPrefix(header, []byte(version))
 	status := versioned && !bytes.HasPrefix(rest, []byte(end))
-	if !status && wire.Field(header, broker.RequestInfo) == nil {
+	unterminated := !bytes.HasSuffix(header, []byte(end+end)) && bytes.Contains(header, []byte("Nats-"))
+	if !status && !unterminated && wire.Field(header, broker.RequestInfo) == nil {
 		return header
 	}
 	header = wire.DropField(nil, header, broker.RequestInfo)
