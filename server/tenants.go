@@ -47,7 +47,7 @@ func (t *tenants) get(name string) *account.Account {
 	return nil
 }
 
-// known returns an account even if it is gone; nil if it has never been in force or named by another server.
+// known returns an account even if it is gone; nil if it has never been loaded or named by another server.
 func (t *tenants) known(name string) *account.Account {
 	t.mu.RLock()
 	defer t.mu.RUnlock()

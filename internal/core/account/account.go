@@ -183,7 +183,7 @@ func (a *Account) SetGone(gone bool) { a.gone.Store(gone) }
 // Gone reports whether the configuration has dropped the account.
 func (a *Account) Gone() bool { return a.gone.Load() }
 
-// Loader puts accounts in force on demand.
+// Loader loads accounts on demand.
 type Loader interface {
 	// Request starts to load an account. It does not wait.
 	Request(name string)
@@ -192,7 +192,7 @@ type Loader interface {
 // Unknown reports whether the account is gone, and cannot be loaded on demand.
 func (a *Account) Unknown() bool { return a.Gone() && a.Loader == nil }
 
-// Demand has the account loaded if it is gone and has a Loader. The caller holds no lock.
+// Demand starts to load the account if it is gone and has a Loader. The caller holds no lock.
 func (a *Account) Demand() {
 	if a.Gone() && a.Loader != nil {
 		a.Loader.Request(a.Name)

@@ -14,7 +14,7 @@ const (
 	retryLast  = 16 * time.Second
 )
 
-// named are the accounts that other servers have named, and that are not in force here. Directory.mu guards it.
+// named are the accounts that other servers have named, and that are not loaded here. Directory.mu guards it.
 type named struct {
 	byID    map[string]*request
 	queue   []string // for their first attempt
@@ -87,7 +87,7 @@ func (d *Directory) attempt(ctx context.Context, id string) {
 	}
 }
 
-// recheck has Retry look at an account that is being taken out of force. Other servers do not name it again for
+// recheck makes Retry look at an account that is being unloaded. Other servers do not name it again for
 // interest that they have already announced. The caller holds mu.
 func (d *Directory) recheck(id string) {
 	if d.named.byID[id] == nil {

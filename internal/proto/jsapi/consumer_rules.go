@@ -273,8 +273,8 @@ func consumerReplicas(c *ConsumerConfig, scope *ConsumerScope) *Error {
 	return nil
 }
 
-// FitTo returns a copy of c whose number of replicas is valid for the stream, which may have been scaled or have got
-// another retention since the consumer was created.
+// FitTo returns a copy of c whose number of replicas is valid for the stream, whose replicas or retention
+// may have changed since the consumer was created.
 func (c *ConsumerConfig) FitTo(stream *StreamConfig) *ConsumerConfig {
 	fitted := *c
 	if c.Replicas > stream.Replicas || c.Replicas > 0 && stream.Retention != RetainLimits {
