@@ -21,6 +21,7 @@ type cluster struct {
 	mu    sync.Mutex
 	nodes map[Node]*node
 	total map[Node]int64 // size of a server's journal; 8 MiB by default
+	delay time.Duration  // of every frame
 }
 
 // node is one of them, and the owner of its log. It records the commands it gets.
@@ -88,6 +89,19 @@ func (n *node) join(replica Node) {
 func (c *cluster) send(to Node, frame []byte) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if c.delay == 0 {
+		return c.deliver(to, frame)
+	}
+	time.AfterFunc(c.delay, func() {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.deliver(to, frame)
+	})
+	return true
+}
+
+// deliver puts a frame into a server's inbox. The caller holds mu.
+func (c *cluster) deliver(to Node, frame []byte) bool {
 	if n := c.nodes[to]; n != nil {
 		select {
 		case n.inbox <- frame:

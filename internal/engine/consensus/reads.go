@@ -109,7 +109,7 @@ func answered(states []raft.ReadState, number uint64) (index uint64, ok bool) {
 // serveReads completes the reads that are ready. The caller holds the lock.
 func (l *Log) serveReads() {
 	for r := &l.reads; len(r.asked) > 0 && !l.stopped; l.ask(false) {
-		if index, ok := answered(r.states, r.number); ok {
+		if index, ok := answered(r.states, r.number); ok && r.index == 0 {
 			r.index = max(index, 1)
 		}
 		r.states = r.states[:0]
@@ -153,8 +153,20 @@ func (l *Log) tickReads() {
 	if r.age++; r.age >= readMax {
 		l.noReads()
 	} else if r.since >= readAgain {
-		l.ask(true)
+		l.repeat()
 	}
+}
+
+// repeat asks again under the same number, so that an answer that is merely slow still counts. Reads that have arrived
+// since the first question need a later answer, and wait for the next one.
+func (l *Log) repeat() {
+	r := &l.reads
+	if r.of.leader == 0 || r.of != l.group.leading() {
+		l.ask(true)
+		return
+	}
+	r.since = 0
+	l.do(l.group.Ask(r.number, true))
 }
 
 // confirmed answers a follower's question at once, if that is safe. It returns nil if Raft has to ask the others
