@@ -9,13 +9,24 @@ import (
 )
 
 // A server that starts with an empty disk is a new member, and the replicas that its name had still belong to the old
-// one. Until they have been replaced, their streams have one copy less, and no other server may be stopped.
+// one. Until they have been replaced, their streams have one copy fewer, and no other server may be stopped.
 
 // learned reports whether this server has caught up with the roster since it started. Before that, it cannot tell what
-// it is missing.
+// it is missing. An answer that arrives after ctx has ended counts for the next call.
 func (m *meta) learned(ctx context.Context) bool {
-	if !m.caughtUp.Load() && m.catchUp(ctx) {
-		m.caughtUp.Store(true)
+	if m.caughtUp.Load() {
+		return true
+	}
+	done := make(chan struct{})
+	m.log.Read(func(ok bool) {
+		if ok {
+			m.caughtUp.Store(true)
+		}
+		close(done)
+	})
+	select {
+	case <-done:
+	case <-ctx.Done():
 	}
 	return m.caughtUp.Load()
 }
@@ -42,15 +53,15 @@ func (m *meta) missingReplicas() string {
 		} else if !votes(old.Node) {
 			continue
 		}
-		return fmt.Sprintf("this server has another store_dir than the earlier server %q, and lacks %s. Stop no other server. "+
+		return fmt.Sprintf("this server has a different store_dir from the earlier server %q, and lacks %s. Stop no other server. "+
 			"Restore the old store_dir, or if it is lost, run: nats server cluster peer-remove %s", old.Name, what, peerID(old.Node))
 	}
 	m.mu.Lock()
 	replaced := slices.Clone(m.replaced)
 	m.mu.Unlock()
 	if names := namesOf(streams, func(s *entry) bool { return m.awaitsReplacement(s, replaced) }); names != "" {
-		return fmt.Sprintf("the replicas that a removed server had of %s have not been replaced yet. Stop no other server. "+
-			"If this lasts, check their placement and leader with nats stream info", names)
+		return fmt.Sprintf("a removed server's replicas of %s have not been replaced yet. Stop no other server. "+
+			"If this persists, check their placement and leader with nats stream info", names)
 	}
 	if slices.ContainsFunc(replaced, votes) {
 		return "a removed server with this name still has a vote in the meta group. Stop no other server until it has been replaced"
