@@ -102,7 +102,7 @@ func (r *request) updateStream() {
 		return
 	}
 	if m := t.engine.meta(); m != nil {
-		r.updateShared(m, old, config)
+		r.updateShared(m, old, config, s.ledWith.Load())
 		return
 	}
 	if err := t.reserve(config, old.Config); err != nil {

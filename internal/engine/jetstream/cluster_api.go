@@ -99,8 +99,8 @@ func (e *Engine) entered(s *Stream) *entry {
 	return nil
 }
 
-// updateShared changes the configuration of a stream in the cluster.
-func (r *request) updateShared(m *meta, e *entry, config *jsapi.StreamConfig) {
+// updateShared changes the configuration of a stream in the cluster. logged is a revision that the stream's log has.
+func (r *request) updateShared(m *meta, e *entry, config *jsapi.StreamConfig, logged uint64) {
 	t, before := r.tenant, string(marshal(e.Config))
 	next, err := m.revise(e, func(old *entry) (*entry, *jsapi.Error) {
 		if string(marshal(old.Config)) != before { // another client has changed the configuration that this request was checked against
@@ -108,6 +108,9 @@ func (r *request) updateShared(m *meta, e *entry, config *jsapi.StreamConfig) {
 		}
 		return t.engine.relocate(old, config)
 	})
+	if err == nil {
+		next, err = m.overtake(next, logged)
+	}
 	if errors.Is(err, errNotThere) {
 		r.leaveToSuccessor(m)
 		return

@@ -68,6 +68,7 @@ func (s *Stream) takeSettings() {
 	if l == nil || s.ended != nil {
 		return
 	}
+	s.ledWith.Store(s.replica.Machine.Revision())
 	switch e := s.entry.Load(); {
 	case s.hasSettings(e):
 	case s.isLatest(e):
@@ -79,6 +80,19 @@ func (s *Stream) takeSettings() {
 	s.allowBatches(config)
 	s.subscribe(config.Subjects)
 	l.copyFrom(config)
+}
+
+// overtake raises the revision of an entry that was just updated above the one in the stream's log, so that the update
+// takes effect. The log is only ahead if the roster has lost revisions: in a rescue, or when the stream was renumbered.
+func (m *meta) overtake(e *entry, logged uint64) (_ *entry, err error) {
+	for err == nil && e.settingsRevision() <= logged {
+		e, err = m.revise(e, func(old *entry) (*entry, *jsapi.Error) {
+			next := *old
+			next.Revision++
+			return &next, nil
+		})
+	}
+	return e, err
 }
 
 // confirmRevision asks the meta group for the latest revision of the settings, and then calls takeSettings again.

@@ -39,6 +39,7 @@ type Stream struct {
 	lostAt    atomic.Int64                     // when it stopped leading, until another server leads or that is reported
 	ledIn     atomic.Uint64                    // the last term in which this server led
 	settledAt atomic.Uint64                    // the revision of the entry whose replicas the group has, plus one
+	ledWith   atomic.Uint64                    // the revision of the settings in the log, when the leader last checked
 	fault     atomic.Pointer[jsapi.Error]      // that has stopped it, for goroutines other than its loop
 	refused   atomic.Uint64                    // publishes that this server answered with an error
 	asleep    atomic.Pointer[sysapi.JszStream] // the details of an idle stream, so that monitoring does not open its files
