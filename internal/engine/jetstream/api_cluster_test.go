@@ -120,6 +120,12 @@ func TestStepDown(t *testing.T) {
 // system sends a request to all servers from the system account, until one responds.
 func (f *flock) system(subject, body string) (answer string) {
 	f.t.Helper()
+	return f.systemAwait(subject, body, func(string) bool { return true })
+}
+
+// systemAwait is system for a request that several servers answer. It returns the first answer that is wanted.
+func (f *flock) systemAwait(subject, body string, wanted func(answer string) bool) (answer string) {
+	f.t.Helper()
 	answers := make(chan string, 100)
 	for _, w := range f.all() {
 		acc := account.New("SYS")
@@ -133,12 +139,15 @@ func (f *flock) system(subject, body string) (answer string) {
 		client.Subscribe("reply", "", func(m *local.Msg) { answers <- string(m.Payload) })
 		client.Request("$JS.API."+subject, "reply", nil, []byte(body))
 	}
-	select {
-	case answer = <-answers:
-		return answer
-	case <-time.After(10 * time.Second):
-		f.t.Fatalf("no server answers %s", subject)
-		return ""
+	for late := time.After(10 * time.Second); ; {
+		select {
+		case answer = <-answers:
+			if wanted(answer) {
+				return answer
+			}
+		case <-late:
+			f.t.Fatalf("no server answers %s as expected; last answer: %q", subject, answer)
+		}
 	}
 }
 

@@ -10,8 +10,10 @@ import (
 	"time"
 
 	"dunlin/internal/core/account"
+	"dunlin/internal/engine/consensus"
 	"dunlin/internal/engine/local"
 	"dunlin/internal/proto/jsapi"
+	"dunlin/internal/proto/sysapi"
 )
 
 // heard contains the events that two accounts have received, each in its own order.
@@ -57,7 +59,7 @@ func (h *heard) next(subject string) (own, system string) {
 func TestLeadersAreAnnounced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := three(t)
-		events, stepDown := make(chan *local.Msg, 1000), []func(){}
+		events, stepDown := make(chan *local.Msg, 1000), map[*world]func(){}
 		for _, w := range f.all() {
 			system := account.New("SYS")
 			system.IsSystem = true
@@ -69,19 +71,26 @@ func TestLeadersAreAnnounced(t *testing.T) {
 				defer client.Close()
 				client.Subscribe("$JS.EVENT.ADVISORY.>", "", func(m *local.Msg) { events <- m })
 				if acc.IsSystem {
-					stepDown = append(stepDown, func() { client.Request("$JS.API.META.LEADER.STEPDOWN", "", nil, nil) })
+					stepDown[w] = func() { client.Request("$JS.API.META.LEADER.STEPDOWN", "", nil, nil) }
 				}
 			}
 		}
 		next := (&heard{t: t, came: events}).next
-		for time.Sleep(time.Second); len(events) > 0; { // a leader was elected at the beginning
+		for time.Sleep(10050 * time.Millisecond); len(events) > 0; { // past the first election, and between two ticks
 			<-events
 		}
-		for _, ask := range stepDown {
-			ask()
+		for w, ask := range stepDown { // a request to every server could also reach the next leader
+			if w.engine.Raftz("SYS", "")["SYS"]["_meta_"].State == sysapi.RaftLeader {
+				ask()
+				break
+			}
 		}
 		var domain jsapi.DomainLeader
-		if m := <-events; json.Unmarshal(m.Payload, &domain) != nil || m.Subject != "$JS.EVENT.ADVISORY.DOMAIN.LEADER_ELECTED" || len(domain.Replicas) != 3 {
+		m := <-events
+		if m.Subject == jsapi.SubjectAPIAudit { // of the request to step down
+			m = <-events
+		}
+		if json.Unmarshal(m.Payload, &domain) != nil || m.Subject != "$JS.EVENT.ADVISORY.DOMAIN.LEADER_ELECTED" || len(domain.Replicas) != 3 {
 			t.Errorf("%s %s", m.Subject, m.Payload)
 		}
 		f.create(`{"name":"S","subjects":["s"],"num_replicas":3}`)
@@ -97,7 +106,7 @@ func TestLeadersAreAnnounced(t *testing.T) {
 				t.Errorf("%s %v", own, err)
 			}
 			time.Sleep(time.Second)
-			f.refuses("STREAM.LEADER.STEPDOWN.S", "", `"success":true`)
+			f.only(consensus.Node(elected.Leader[1]-'0')).refuses("STREAM.LEADER.STEPDOWN.S", "", `"success":true`)
 		}
 		next("STREAM.LEADER_ELECTED.S")
 

@@ -13,6 +13,7 @@ import (
 
 	"dunlin/internal/base/disk"
 	"dunlin/internal/engine/consensus"
+	"dunlin/internal/engine/journal"
 )
 
 // says repeats a request in the system account until the response contains a text.
@@ -152,10 +153,11 @@ func TestRescueOfStreams(t *testing.T) {
 		}
 		f.heal()
 		time.Sleep(10 * time.Second)
-		if answer := f.system("META.RESCUE", `{"quorum_needed":2}`); !strings.Contains(answer, `"new_quorum":2`) && !strings.Contains(answer, "leader is known") {
-			t.Fatal(answer)
-		}
+		f.systemAwait("META.RESCUE", `{"quorum_needed":2}`, func(answer string) bool { // a server that has already been rescued refuses
+			return strings.Contains(answer, `"new_quorum":2`) || strings.Contains(answer, "leader is known")
+		})
 		time.Sleep(5 * time.Second)
+		f.awaitOneGroup() // replicas only move to servers that have joined it
 		f.create(`{"name":"OTHER","subjects":["other"],"num_replicas":3}`)
 		for i, self := range lost {
 			server := fmt.Sprintf(`{"peer":"S%d"}`, self)
@@ -251,4 +253,21 @@ func TestRescueIsCutShort(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		f.stored(2)
 	})
+}
+
+// awaitOneGroup waits until all servers belong to the same meta group, and know its leader.
+func (f *flock) awaitOneGroup() {
+	f.t.Helper()
+	for range 200 {
+		groups, ready := map[journal.ID]bool{}, true
+		for _, w := range f.all() {
+			groups[w.engine.Self().Meta] = true
+			ready = ready && w.engine.ClusterHealth(true) == nil
+		}
+		if len(groups) == 1 && ready {
+			return
+		}
+		time.Sleep(100 * time.Millisecond)
+	}
+	f.t.Fatal("the servers do not form one meta group")
 }
