@@ -49,7 +49,7 @@ func (g *Group) noteAnswer(m *pb.Message) {
 }
 
 // splitVote reports whether this member cannot win the first election, because all voters that are up have answered.
-// There is nothing to wait for then. After later elections the candidates wait anyway, or they might collide for ever.
+// There is nothing to wait for then. After later elections the candidates wait anyway, or they might collide forever.
 func (g *Group) splitVote() bool {
 	b := &g.backoff
 	awaited := func(n Node) bool { return n != g.self && g.up(n) && !slices.Contains(b.answered, n) }

@@ -115,7 +115,7 @@ func (t *tail) trim(applied uint64) {
 	t.entries = nil
 }
 
-// forget lets the garbage collector have some of the entries. The caller removes their slots.
+// forget frees some of the entries for the garbage collector. The caller removes their slots.
 func (t *tail) forget(entries []*pb.Entry) {
 	for _, e := range entries {
 		t.bytes -= entrySize(e)

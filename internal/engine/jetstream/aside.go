@@ -19,7 +19,7 @@ import (
 // A server removes a stream's files only when a command in the roster has deleted or moved its replica. Any other stream
 // that conflicts with the roster is set aside: it keeps its files, and is served again once the conflict has ended.
 
-// enterMax is how long the others may not know about a stream of this server before that is reported.
+// enterMax is how long a stream of this server may be missing from the roster before that is reported.
 const enterMax = 10 * time.Second
 
 // enterOwn adds the streams that this server had before it belonged to the group to the roster. A stream is set aside
@@ -81,7 +81,7 @@ func (e *Engine) setAside(want *entry) error {
 // numberTaken is the reason why a stream is set aside while it gets another number.
 const numberTaken = "the cluster has another copy of it"
 
-// origin are the replicas with which a stream's history began.
+// origin returns the replicas with which a stream's history began.
 func (e *entry) origin() []copyOf {
 	if e.Founders != nil {
 		return e.Founders
@@ -131,7 +131,7 @@ func (e *Engine) renumber(have *entry) error {
 		err = e.discard(have)
 	}
 	if err != nil {
-		return fmt.Errorf("stream %q of account %q differs from the cluster's copy and cannot be set aside yet; nothing is deleted, and it is tried again: %w", config.Name, have.Account, err)
+		return fmt.Errorf("stream %q of account %q differs from the cluster's copy and cannot be set aside yet; nothing was deleted, and the server will retry: %w", config.Name, have.Account, err)
 	}
 	e.log.Error(fmt.Sprintf("Stream %q of account %q was set aside as a separate stream, because the cluster knows another copy of it; was this server's store_dir copied? "+
 		"Its files are in %s. It is served when no other stream has its name or subjects: to use it, back up the other stream and delete that", config.Name, have.Account, e.messagesDir(next.ID)))

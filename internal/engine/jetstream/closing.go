@@ -19,7 +19,7 @@ func (e *Engine) convert(have, next *entry) error {
 		return e.catalog.put(next)
 	})
 	if err != nil {
-		return fmt.Errorf("stream %q of account %q cannot move or get more replicas yet, and stays on this server with all its messages; it is tried again every %s: %w",
+		return fmt.Errorf("stream %q of account %q cannot move or get more replicas yet, and stays on this server with all its messages; the server retries every %s: %w",
 			have.Config.Name, have.Account, carryOutAgain, err)
 	}
 	return nil
@@ -77,7 +77,7 @@ func (s *Stream) closeAfter(last func() error) error {
 	}
 }
 
-// resume makes a stream continue that was about to be closed. It runs in the loop.
+// resume puts a stream that was about to be closed back into service. It runs in the loop.
 func (s *Stream) resume() {
 	s.resubscribe()
 	if s.leader != nil && s.ended == nil {
