@@ -23,8 +23,8 @@ const (
 // Servers of these commits are in use, and upgrades from them are tested: clusters, and servers with streams. Each
 // release adds its own.
 const (
-	LastRelease = "642e3e730ede3f9bbf23e1e94a72a764ff485790"
-	LastStreams = "642e3e730ede3f9bbf23e1e94a72a764ff485790"
+	LastRelease = "d39df9670a1166d3b14469a1dd6b862e67fbb7c5"
+	LastStreams = "d39df9670a1166d3b14469a1dd6b862e67fbb7c5"
 )
 
 // Binary is a server or tool that can be run.
@@ -89,7 +89,7 @@ func install(ctx context.Context, module, name string) (string, error) {
 	}
 	cmd := exec.CommandContext(ctx, "go", "install", module)
 	cmd.Dir = cache // outside this module, so that its go.mod has no influence
-	cmd.Env = append(os.Environ(), "GOBIN="+dir, "GOFLAGS=")
+	cmd.Env = append(os.Environ(), "GOBIN="+dir, "GOFLAGS=-trimpath")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return "", fmt.Errorf("go install %s: %w\n%s", module, err, out)
 	}
