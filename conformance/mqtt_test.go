@@ -2,6 +2,7 @@ package conformance
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"strconv"
@@ -230,7 +231,13 @@ func TestMQTTCrashes(t *testing.T) {
 			}
 		}
 		for _, token := range tokens {
-			done(t, "PUBLISH", token)
+			if !token.WaitTimeout(4 * soon) {
+				t.Fatal("PUBLISH is not answered")
+			}
+			// Paho reports a write to the killed server as an error, and still sends the message again after it reconnects.
+			if _, failedWrite := errors.AsType[*net.OpError](token.Error()); !failedWrite {
+				must(t, token.Error())
+			}
 		}
 	}
 	eventually(t, "all messages come", func() bool {
