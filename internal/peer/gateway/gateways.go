@@ -215,12 +215,17 @@ func (g *Gateways) outbound(hash []byte, account string) *Conn {
 	return nil
 }
 
-// Count returns how many connections were dialed, and how many accepted.
+// Count returns how many connections were dialed, and how many accepted. A dialed pool counts as one once it is
+// complete, because until then the messages of some accounts have no way to that cluster.
 func (g *Gateways) Count() (dialed, accepted int) {
+	pools := map[string]int{}
 	for _, c := range g.Conns() {
-		if r := c.reg.Load(); r.Dialed && r.Index == 0 {
-			dialed++
-		} else if !r.Dialed && c.remote.Load().PoolIdx == 0 {
+		if r := c.reg.Load(); r.Dialed {
+			pools[c.hash]++
+			if pools[c.hash] == max(r.Pool, 1) {
+				dialed++
+			}
+		} else if c.remote.Load().PoolIdx == 0 {
 			accepted++
 		}
 	}
