@@ -25,11 +25,12 @@ const (
 	replayAgain = int64(10 * time.Second)
 )
 
-// pinned is called by the journal for the group that holds its oldest file.
+// pinned is called by the journal for the group that holds its oldest file. A save that fails because the server is
+// shutting down is not an error.
 func (e *Engine) pinned(id journal.ID, _ uint64) {
 	if id == catalogGroup {
 		e.tasks.Go("catalog", func(context.Context) {
-			if err := e.catalog.save(); err != nil {
+			if err := e.catalog.save(); err != nil && !errors.Is(err, journal.ErrClosed) {
 				e.log.Error(err.Error())
 			}
 		})
@@ -37,7 +38,7 @@ func (e *Engine) pinned(id journal.ID, _ uint64) {
 	}
 	if m := e.meta(); m != nil && id == m.id {
 		e.tasks.Go("roster", func(context.Context) {
-			if err := m.save(); err != nil {
+			if err := m.save(); err != nil && !errors.Is(err, journal.ErrClosed) {
 				e.log.Error(err.Error())
 			}
 		})
@@ -45,7 +46,7 @@ func (e *Engine) pinned(id journal.ID, _ uint64) {
 	}
 	if id == consensus.VotesGroup {
 		e.tasks.Go("votes", func(context.Context) {
-			if err := e.shared.votes.Save(); err != nil {
+			if err := e.shared.votes.Save(); err != nil && !errors.Is(err, journal.ErrClosed) {
 				e.log.Error(err.Error())
 			}
 		})

@@ -410,7 +410,7 @@ func (m *meta) carryOut(ctx context.Context) {
 		m.touched = map[journal.ID]bool{}
 		m.mu.Unlock()
 		for id := range touched {
-			if err := m.engine.settleStream(ctx, m, id); err != nil && ctx.Err() == nil {
+			if err := m.engine.settleStream(ctx, m, id); err != nil && ctx.Err() == nil && !errors.Is(err, journal.ErrClosed) {
 				if !errors.Is(err, errJoins) && !errors.Is(err, errNoMajority) { // otherwise, only the other servers do not know yet
 					m.engine.log.Error(err.Error())
 				}
