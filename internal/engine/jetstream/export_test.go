@@ -16,3 +16,6 @@ func (e *Engine) Changing(account, stream string) bool {
 	log := s.log.Load()
 	return log != nil && len(log.Status().Members.Outgoing) > 0
 }
+
+// SaveRoster writes the roster to its file, as when the journal needs the space.
+func (e *Engine) SaveRoster() error { return e.meta().save() }

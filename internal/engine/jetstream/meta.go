@@ -53,8 +53,6 @@ type meta struct {
 	waiting map[uint64]chan error
 	touched map[journal.ID]bool // streams that carryOut has to check
 
-	replaced []consensus.Node // removed servers that had this one's name; guarded by mu
-
 	failed error
 	met    time.Time                    // see meets
 	heard  map[consensus.Node]time.Time // when other servers were last seen; for tend
@@ -247,9 +245,6 @@ func (m *meta) Committed(at journal.Position, body []byte) {
 	o := new(order)
 	if err := json.Unmarshal(body, o); err != nil {
 		return // no server proposes that
-	}
-	if s := m.roster.Servers[o.Remove]; s != nil && m.isNamesake(s) {
-		m.replaced = append(m.replaced, s.Node)
 	}
 	touched, err := m.roster.apply(at.Index, o)
 	m.level.Store(int64(m.roster.Level))

@@ -37,6 +37,19 @@ func (m *meta) isNamesake(s *server) bool {
 	return s.Node != e.shared.self && s.Name == e.o.Server && s.Cluster == e.clusterName()
 }
 
+// removedNamesakes returns the removed members that had the name of this server.
+func (m *meta) removedNamesakes() (nodes []consensus.Node) {
+	m.mu.Lock()
+	former := m.roster.Former // only appended to
+	m.mu.Unlock()
+	for _, s := range former {
+		if m.isNamesake(s) {
+			nodes = append(nodes, s.Node)
+		}
+	}
+	return nodes
+}
+
 // missingReplicas explains which replicas this server should have and lacks, and what to do; "" if there are none.
 func (m *meta) missingReplicas() string {
 	e, streams, members := m.engine, m.streams(), m.log.Status().Members
@@ -56,9 +69,7 @@ func (m *meta) missingReplicas() string {
 		return fmt.Sprintf("this server has a different store_dir from the earlier server %q, and lacks %s. Stop no other server. "+
 			"Restore the old store_dir, or if it is lost, run: nats server cluster peer-remove %s", old.Name, what, peerID(old.Node))
 	}
-	m.mu.Lock()
-	replaced := slices.Clone(m.replaced)
-	m.mu.Unlock()
+	replaced := m.removedNamesakes()
 	if names := namesOf(streams, func(s *entry) bool { return m.awaitsReplacement(s, replaced) }); names != "" {
 		return fmt.Sprintf("a removed server's replicas of %s have not been replaced yet. Stop no other server. "+
 			"If this persists, check their placement and leader with nats stream info", names)

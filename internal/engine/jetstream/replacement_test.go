@@ -9,6 +9,7 @@ import (
 
 	"dunlin/internal/base/disk"
 	"dunlin/internal/engine/consensus"
+	"dunlin/internal/engine/jetstream"
 )
 
 // becomesHealthy checks a server's health as often as an impatient operator, and returns the last reason against it.
@@ -104,6 +105,41 @@ func TestHealthAfterTheOnlyReplicaIsLost(t *testing.T) {
 		f.decider().system("SERVER.REMOVE", fmt.Sprintf(`{"peer":"S%d"}`, old))
 		if healthy, reason := f.becomesHealthy(old+10, 10*time.Second); !healthy {
 			t.Error(reason)
+		}
+	})
+}
+
+// TestHealthAfterARestartDuringAReplacement: the new server still knows that its name had replicas, although the old
+// member has been removed. Here they cannot be replaced, because the new server lacks the stream's tag.
+func TestHealthAfterARestartDuringAReplacement(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := &flock{t: t, servers: map[consensus.Node]*world{}, finds: true}
+		defer f.killAll()
+		f.options = func(o *jetstream.Options) {
+			if o.Members.Self < 10 {
+				o.Members.Tags = []string{"ssd"}
+			}
+		}
+		for self := range consensus.Node(3) {
+			f.start(self+1, disk.NewMem())
+		}
+		f.until("$JS.API.STREAM.CREATE.S", `{"name":"S","num_replicas":3,"placement":{"tags":["ssd"]}}`, `"did_create":true`)
+		time.Sleep(2 * time.Second) // until all servers are in the roster
+		f.kill(3)
+		time.Sleep(5 * time.Second)
+		if answer := f.decider().system("SERVER.REMOVE", `{"peer":"S3"}`); !strings.Contains(answer, `"success":true`) {
+			t.Fatal(answer)
+		}
+		fs := disk.NewMem()
+		for start := range 2 {
+			f.start(13, fs)
+			if healthy, reason := f.becomesHealthy(13, 5*time.Second); healthy || !strings.Contains(reason, "have not been replaced yet") {
+				t.Fatalf("start %d: healthy: %t; %s", start+1, healthy, reason)
+			}
+			if err := f.all()[13].engine.SaveRoster(); err != nil { // so that the next start does not replay the removal
+				t.Fatal(err)
+			}
+			fs = f.kill(13)
 		}
 	})
 }

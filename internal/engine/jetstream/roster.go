@@ -19,6 +19,9 @@ type roster struct {
 	Servers map[consensus.Node]*server `json:"servers"`
 	Streams map[journal.ID]*entry      `json:"streams"`
 	Removed map[consensus.Node]bool    `json:"removed"` // servers that must not come back
+	// Former describes the removed servers, so that a new server with the same name knows which replicas it replaces.
+	// No order depends on it, because earlier versions do not keep it.
+	Former []*server `json:"former,omitempty"`
 	// Level is what all servers support: see ordersLevel.
 	Level int `json:"level,omitempty"`
 	// Joins is the group that this one is about to become part of. From then on, nothing changes here.
@@ -75,6 +78,9 @@ type order struct {
 	Group journal.ID `json:"group,omitempty"`
 	// After is the last order that the server knew when it gave this one, 0 if unknown.
 	After uint64 `json:"after,omitempty"`
+	// Former describes the removed servers, so that a new server with the same name knows which replicas it replaces.
+	// No order depends on it, because earlier versions do not keep it.
+	Former []*server `json:"former,omitempty"`
 	// Level is what all servers support from now on.
 	Level int `json:"level,omitempty"`
 	// Server is new, or has changed.
@@ -304,6 +310,9 @@ func (r *roster) conflict(e *entry) (first *entry, taken string) {
 
 // remove removes a server that will never come back. Nothing has to wait for what it stores.
 func (r *roster) remove(at uint64, server consensus.Node) {
+	if s := r.Servers[server]; s != nil {
+		r.Former = append(r.Former, s)
+	}
 	delete(r.Servers, server)
 	r.Removed[server] = true
 	if r.Level == 0 {

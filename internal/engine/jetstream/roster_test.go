@@ -197,3 +197,19 @@ func TestStreamOfRemovedServer(t *testing.T) {
 		t.Errorf("%+v is still listed", r.Streams[1])
 	}
 }
+
+// TestStoredFormerServers reads a roster as it is stored with and without the names of removed servers.
+func TestStoredFormerServers(t *testing.T) {
+	for stored, want := range map[string]int{
+		`{"servers":{},"streams":{},"removed":{"3":true},"level":1}`:                                                 0,
+		`{"servers":{},"streams":{},"removed":{"3":true},"former":[{"node":3,"name":"S3","cluster":"C"}],"level":1}`: 1,
+	} {
+		r := newRoster()
+		if err := json.Unmarshal([]byte(stored), &r); err != nil {
+			t.Fatal(err)
+		}
+		if !r.Removed[3] || len(r.Former) != want || want > 0 && r.Former[0].Name != "S3" {
+			t.Errorf("%s: removed %v, former %v", stored, r.Removed, r.Former)
+		}
+	}
+}
