@@ -48,9 +48,11 @@ func TestJournalBeginsAfterTheCheckpoint(t *testing.T) {
 		}
 		<-applied
 		before.Leave()
-		if err := votes.put(testGroup, promise{1, Vote{Term: 1}}, func() {}); err != nil {
+		voted := make(chan struct{})
+		if err := votes.put(testGroup, promise{1, Vote{Term: 1}}, func() { close(voted) }); err != nil {
 			t.Fatal(err)
 		}
+		<-voted
 		groups := New(Options{Journal: j, Votes: votes, Tasks: tasks, Log: slog.New(slog.DiscardHandler)})
 		if _, err := groups.Open(testGroup, Saved{Self: 1, Members: Members{Voters: []Node{1}}, Applied: checkpoint}, applied); err != nil {
 			t.Fatal(err)
