@@ -14,13 +14,14 @@ import (
 
 	"dunlin/internal/core/perm"
 	"dunlin/internal/testkit"
+	"dunlin/internal/testkit/short"
 	"dunlin/server"
 )
 
-// TestNoAllocationPerMessage sends 200,000 messages through the complete server, including sockets, and counts the
+// TestNoAllocationPerMessage sends up to 200,000 messages through the complete server, including sockets, and counts the
 // allocations of the process. The two ends only use buffers that were created before.
 func TestNoAllocationPerMessage(t *testing.T) {
-	const msgs = 200_000
+	msgs := short.Count(200_000)
 	body := strings.Repeat("x", 128)
 	users := func(p *perm.Permissions) *server.Options {
 		o := withUsers(&server.Options{}, "a")
@@ -82,7 +83,7 @@ func TestNoAllocationPerRequest(t *testing.T) {
 	answers.Sync()
 	asks.Send("SUB inbox.* 1\r\n")
 	asks.Sync()
-	const rounds = 20_000
+	rounds := short.Count(20_000)
 	question, answer := []byte("PUB service inbox.7 5\r\nhello\r\n"), []byte("PUB inbox.7 5\r\nworld\r\n")
 	go func() { // until the connection is closed
 		buf := make([]byte, len("MSG service 1 inbox.7 5\r\nhello\r\n"))
@@ -112,7 +113,7 @@ func TestNoAllocationPerRequest(t *testing.T) {
 		}
 	}
 	ask(rounds / 10)
-	noAllocation(t, "round trip", 0.01, func() float64 { return mallocs(func() { ask(rounds) }) / rounds })
+	noAllocation(t, "round trip", 0.01, func() float64 { return mallocs(func() { ask(rounds) }) / float64(rounds) })
 }
 
 // noAllocation fails if each thing costs more allocations than limit, which covers other activity of the process. A

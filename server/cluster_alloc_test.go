@@ -9,12 +9,13 @@ import (
 
 	"dunlin/internal/ops/config"
 	"dunlin/internal/testkit"
+	"dunlin/internal/testkit/short"
 	"dunlin/server"
 )
 
 // TestNoAllocationPerRoutedMessage counts the allocations of two servers and the route between them.
 func TestNoAllocationPerRoutedMessage(t *testing.T) {
-	const msgs = 200_000
+	msgs := short.Count(200_000)
 	body := strings.Repeat("x", 128)
 	restricted := "wildcard and permissions"
 	for _, c := range []struct{ name, subscribe, send, deliver string }{

@@ -210,6 +210,7 @@ func infoUntil(c *testkit.Client, ok func() bool) {
 }
 
 func TestClusterLameDuck(t *testing.T) {
+	t.Parallel()
 	n := form(t, 2, func(i int, o *server.Options) {
 		o.LameDuckGracePeriod, o.LameDuckDuration = 50*time.Millisecond, 100*time.Millisecond
 	})

@@ -53,6 +53,7 @@ func TestClusterAccountPicksConnection(t *testing.T) {
 // TestClusterUnpinnedIsRemembered: an account that temporarily had its own connection returns to the pool. What the
 // other server announces there must not be ignored as outdated.
 func TestClusterUnpinnedIsRemembered(t *testing.T) {
+	t.Parallel()
 	n := form(t, 1, func(_ int, o *server.Options) {
 		withUsers(withAccounts(o, "A"), "a/A")
 		o.Cluster.Accounts, o.Cluster.PingInterval = []string{"A"}, time.Second

@@ -100,6 +100,7 @@ func TestClusterSlowRoute(t *testing.T) {
 
 // TestClusterFrozenRoute: the connection to a server that never reads again is closed, and its publishers continue.
 func TestClusterFrozenRoute(t *testing.T) {
+	t.Parallel()
 	n := form(t, 1, func(_ int, o *server.Options) { o.MaxPending, o.MaxPayload = 256<<10, 4096 })
 	slowPeer(t, n[0])
 	done := pour(t, n[0], 32<<10)
@@ -171,6 +172,7 @@ func TestClusterSlowInterest(t *testing.T) {
 // TestClusterFrozenInterest: a client that subscribes to many subjects waits for a server that does not read, but not
 // for ever.
 func TestClusterFrozenInterest(t *testing.T) {
+	t.Parallel()
 	n := form(t, 1, func(_ int, o *server.Options) { o.MaxPending, o.MaxPayload = 64<<10, 4096 })
 	slowPeer(t, n[0])
 	c := want(t, n[0], 150_000)

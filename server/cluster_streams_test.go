@@ -13,6 +13,7 @@ import (
 // TestClusterSubscribesToAConsumerLater: a consumer already exists when its client subscribes, on another server than
 // the stream's. The consumer notices that, and also when the client disconnects.
 func TestClusterSubscribesToAConsumerLater(t *testing.T) {
+	t.Parallel()
 	n := form(t, 2, func(i int, o *server.Options) {
 		if i == 0 {
 			o.JetStream, o.StoreDir = true, t.TempDir()

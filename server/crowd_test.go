@@ -14,7 +14,7 @@ import (
 func TestBurst(t *testing.T) {
 	testkit.NothingLeft(t)
 	many := 10_000
-	if race {
+	if race || testing.Short() {
 		many = 1_000
 	}
 	if allowed, err := filesAllowed(); err != nil {

@@ -7,12 +7,13 @@ import (
 	"testing"
 
 	"dunlin/internal/testkit"
+	"dunlin/internal/testkit/short"
 	"dunlin/server"
 )
 
 // TestNoAllocationPerGatewayMessage counts the allocations of two servers and the gateway between them.
 func TestNoAllocationPerGatewayMessage(t *testing.T) {
-	const msgs = 200_000
+	msgs := short.Count(200_000)
 	body := strings.Repeat("x", 128)
 	for _, c := range []struct{ name, subscribe, send, deliver string }{
 		{"plain", "SUB hot 1\r\n", "PUB hot 128\r\n" + body + "\r\n", "MSG hot 1 128\r\n" + body + "\r\n"},

@@ -144,6 +144,7 @@ func (r *relay) port() int { return r.Addr().(*net.TCPAddr).Port }
 // TestGatewayHeals: connections are lost while clients subscribe and unsubscribe. In the end, each server knows exactly
 // the subscriptions in the other cluster.
 func TestGatewayHeals(t *testing.T) {
+	t.Parallel()
 	relays := map[string]*relay{}
 	for _, name := range []string{"A0", "A1", "B0", "B1", "routeA", "routeB"} {
 		relays[name] = newRelay(t)

@@ -87,6 +87,7 @@ func TestReplicationOverAnyGateway(t *testing.T) {
 // TestReplicationOfAnotherClusterRestarts: when a server of another cluster stops, it is reported as down, and as up
 // once it has returned with another address.
 func TestReplicationOfAnotherClusterRestarts(t *testing.T) {
+	t.Parallel()
 	u := unite(t, 2, 2, nil)
 	list := u.everywhere(t)
 	u[1][1].Shutdown()

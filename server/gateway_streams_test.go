@@ -12,6 +12,7 @@ import (
 // TestStreamsOfAnotherCluster: clients of one cluster use the streams of another one, which has a single server.
 // Messages arrive with their original subject, and can be acknowledged.
 func TestStreamsOfAnotherCluster(t *testing.T) {
+	t.Parallel()
 	u := unite(t, 2, 1, func(c, _ int, o *server.Options) {
 		if c == 0 {
 			o.JetStream, o.StoreDir = true, t.TempDir()

@@ -182,6 +182,7 @@ func TestLameDuckMovesOfficialClients(t *testing.T) {
 
 // TestDrainThenStop: a drained server has no clients and goes on, until an operator stops it, if need be before all have left.
 func TestDrainThenStop(t *testing.T) {
+	t.Parallel()
 	for _, late := range []bool{true, false} {
 		s := testkit.Start(t, &server.Options{LameDuckGracePeriod: 50 * time.Millisecond, LameDuckDuration: 100 * time.Millisecond, HTTPHost: "127.0.0.1", HTTPPort: -1})
 		c := testkit.Join(t, s.Address(), "")

@@ -65,6 +65,7 @@ func TestLeafOfCluster(t *testing.T) {
 // TestLeafMoves: a leaf node reconnects to another server of the hub before the first one has noticed that it had gone.
 // That must not be taken for a loop. The leaf node has learned the other server's address from the hub.
 func TestLeafMoves(t *testing.T) {
+	t.Parallel()
 	path := newRelay(t)
 	h := form(t, 2, func(i int, o *server.Options) {
 		if o.LeafNodes.Host, o.LeafNodes.Port = "127.0.0.1", -1; i == 0 {

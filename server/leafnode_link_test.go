@@ -16,6 +16,7 @@ import (
 // TestLeafSilence: a connection that has failed silently is noticed by its PINGs, even if the leaf node keeps sending.
 // The leaf node then reconnects.
 func TestLeafSilence(t *testing.T) {
+	t.Parallel()
 	h := hub(t, "H", func(o *server.Options) { o.PingInterval = time.Hour })
 	path := newRelay(t)
 	path.aim(h.LeafNodeAddr())

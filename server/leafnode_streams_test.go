@@ -90,6 +90,7 @@ func TestLeafDefaultDomain(t *testing.T) {
 
 // TestLeafMigrates: if a leaf node cannot reach the hub, it hands over the leadership of its streams.
 func TestLeafMigrates(t *testing.T) {
+	t.Parallel()
 	h := hub(t, "H", nil)
 	paths := make(map[string]*relay)
 	for i := range 3 {

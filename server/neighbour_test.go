@@ -30,6 +30,7 @@ func (l *stuck) Handle(_ context.Context, r slog.Record) error {
 // TestNobodyWaitsForAnothersBatch: if the messages of one client take the server long, they do not delay those of
 // others to the same subscriber.
 func TestNobodyWaitsForAnothersBatch(t *testing.T) {
+	t.Parallel()
 	log := &stuck{at: make(chan struct{}), pass: make(chan struct{})}
 	o := withUsers(testkit.Local(nil), "slow", "quick")
 	o.Auth.Users[0].Permissions = &perm.Permissions{Publish: &perm.Subjects{Deny: []string{"no"}}}

@@ -168,6 +168,7 @@ func TestReplicationSlowServer(t *testing.T) {
 // TestReplicationSilentServer: if a server sends nothing, it is reported as down. After that, its connection is closed,
 // because a new one may work.
 func TestReplicationSilentServer(t *testing.T) {
+	t.Parallel()
 	r := replicate(form(t, 1, nil)[0], 1)
 	f := joinReplication(t, r.Server)
 	r.sees(t, "up 9", "down 9")

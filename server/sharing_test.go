@@ -118,6 +118,7 @@ func settled(t *testing.T, a, b *testkit.Client) {
 // TestServiceLatency: the responder's account gets the latency of requests, and a report about those without a
 // response.
 func TestServiceLatency(t *testing.T) {
+	t.Parallel()
 	o := &server.Options{}
 	sharers(o)
 	o.Accounts[0].Exports = append(o.Accounts[0].Exports,

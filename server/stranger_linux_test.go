@@ -14,6 +14,7 @@ import (
 
 	"dunlin/internal/ops/config"
 	"dunlin/internal/testkit"
+	"dunlin/internal/testkit/short"
 )
 
 // stranger is a client that has sent incomplete data.
@@ -54,6 +55,7 @@ func strangers(t *testing.T, ca *testkit.Authority) []stranger {
 // TestMemoryBeforeLogin: a thousand clients that have sent incomplete data use less than 16 KB each or, with TLS, what
 // crypto/tls needs.
 func TestMemoryBeforeLogin(t *testing.T) {
+	short.Skip(t, "it measures the memory of 7,000 connections")
 	testkit.NothingLeft(t)
 	ca := testkit.NewAuthority(t)
 	for _, kind := range strangers(t, ca) {

@@ -433,6 +433,7 @@ func TestWhatStreamsCannotDoTheySay(t *testing.T) {
 
 // TestAPurgeGivesTheDiskItsSpaceBack: this happens at once, although the stream continues.
 func TestAPurgeGivesTheDiskItsSpaceBack(t *testing.T) {
+	t.Parallel()
 	ctx, dir := t.Context(), t.TempDir()
 	_, js := withStreams(t, dir)
 	stream := must[jetstream.Stream](t)(js.CreateStream(ctx, jetstream.StreamConfig{Name: "S", Subjects: []string{"s"}}))

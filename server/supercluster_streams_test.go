@@ -15,6 +15,7 @@ import (
 // TestStreamsOfJoinedClusters: two clusters have one common list of streams. Clients of either can use placement to
 // create a stream in the other one, and use it. Without placement, a stream is created near the client.
 func TestStreamsOfJoinedClusters(t *testing.T) {
+	t.Parallel()
 	u := unite(t, 2, 3, func(_, _ int, o *server.Options) { o.JetStream, o.StoreDir = true, t.TempDir() })
 	u.settled(t)
 	ctx := t.Context()

@@ -140,6 +140,7 @@ func TestSystemEvents(t *testing.T) {
 }
 
 func TestSystemEnd(t *testing.T) {
+	t.Parallel()
 	n := form(t, 2, func(_ int, o *server.Options) { withSystem(o) })
 	y := sharer(t, n[0], "s")
 	y.Send("SUB $SYS.SERVER.*.SHUTDOWN 1\r\nSUB $SYS.SERVER.*.LAMEDUCK 2\r\nSUB $SYS.SERVER.*.STATSZ 3\r\n")
@@ -281,6 +282,7 @@ func TestSystemOfOtherAccounts(t *testing.T) {
 }
 
 func TestSystemCountsSubscribers(t *testing.T) {
+	t.Parallel()
 	n := form(t, 3, func(_ int, o *server.Options) { withSystem(o) })
 	n.settled(t, defaultRoutes)
 	y := asker(t, n[0], "s")
@@ -302,6 +304,7 @@ func TestSystemCountsSubscribers(t *testing.T) {
 // TestAccountConnectionsOfAllServers: max_connections of an account applies to all servers of the cluster together, and
 // to other clusters.
 func TestAccountConnectionsOfAllServers(t *testing.T) {
+	t.Parallel()
 	limited := func(o *server.Options) {
 		withSystem(o)
 		o.Accounts[0].MaxConnections = 2

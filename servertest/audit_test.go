@@ -16,6 +16,7 @@ import (
 // TestAuditOfACluster: each server reports the findings for all servers. One that an operator has drained is only worth a
 // note.
 func TestAuditOfACluster(t *testing.T) {
+	t.Parallel()
 	servers := RunCluster(t, nil)
 	nc, err := nats.Connect(servers[0].Addr().String())
 	if err != nil {

@@ -153,7 +153,7 @@ func TestCallout(t *testing.T) {
 	all := receive(t, join(t, s, login("other")), ">")
 	publish(t, joe, "no", "")
 	publish(t, joe, "joe", "")
-	if got := all(5 * time.Second); got != "joe " {
+	if got := all(testkit.Patience); got != "joe " {
 		t.Errorf("with the permissions of the answer: %q", got)
 	}
 	refusal := receive(t, join(t, s, nats.UserInfo("admin", "admin")), "$SYS.SERVER.*.CLIENT.AUTH.ERR")
@@ -162,7 +162,7 @@ func TestCallout(t *testing.T) {
 		refused(t, s, name, login(name))
 	}
 	s.Log.Wait(t, "the service refuses the client: go away")
-	if m := refusal(5 * time.Second); !strings.Contains(m, "go away") {
+	if m := refusal(testkit.Patience); !strings.Contains(m, "go away") {
 		t.Errorf("the event does not have the service's reason: %s", m)
 	}
 	if n := s.Log.Count("pw-"); n > 0 {
@@ -263,7 +263,7 @@ func TestSignedCallout(t *testing.T) {
 	refused(t, s, "a user whom the service refuses", nats.UserInfo("joe", "wrong"))
 	all := receive(t, join(t, s, nats.UserInfo("ann", "right")), "x")
 	publish(t, joe, "x", "")
-	if got := all(5 * time.Second); got != "x " {
+	if got := all(testkit.Patience); got != "x " {
 		t.Errorf("in the account of the service: %q", got)
 	}
 
@@ -277,7 +277,7 @@ func TestSignedCallout(t *testing.T) {
 	place(app)
 	elsewhere, moreElsewhere := farewells()
 	nc := join(t, s, nats.UserInfo("joe", "right"), moreElsewhere)
-	m, err := nc.Request("$SYS.REQ.USER.INFO", nil, 5*time.Second)
+	m, err := nc.Request("$SYS.REQ.USER.INFO", nil, testkit.Patience)
 	if err != nil || !strings.Contains(string(m.Data), `"account":"`+app.ID) {
 		t.Errorf("the user is not in the account of the answer: %v", err)
 	}

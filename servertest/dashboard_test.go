@@ -21,6 +21,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"dunlin/internal/testkit"
+	"dunlin/internal/testkit/short"
 	"dunlin/server"
 	"dunlin/servertest"
 )
@@ -37,6 +38,7 @@ type browser struct {
 // openBrowser starts Chromium, or skips the test if it is not installed. The browser can only connect to this machine.
 func openBrowser(t *testing.T) *browser {
 	t.Helper()
+	short.Skip(t, "it needs a browser")
 	names := []string{"chromium", "chromium-browser", "google-chrome"}
 	at := slices.IndexFunc(names, func(name string) bool { _, err := exec.LookPath(name); return err == nil })
 	if at < 0 {

@@ -17,6 +17,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"dunlin/internal/testkit"
+	"dunlin/internal/testkit/short"
 	"dunlin/server"
 	"dunlin/servertest"
 )
@@ -174,6 +175,7 @@ func busy(t *testing.T, servers []*server.Server) (end func()) {
 // TestClientsSpreadToNewServers: two servers join a cluster of three, and soon have their share of the clients. No
 // request or message is lost.
 func TestClientsSpreadToNewServers(t *testing.T) {
+	short.Skip(t, "it keeps clients busy for half a minute")
 	t.Parallel()
 	var g grown
 	for range 3 {
@@ -189,6 +191,7 @@ func TestClientsSpreadToNewServers(t *testing.T) {
 
 // TestClientsComeBackAfterARestart: a server that has restarted gets its share of the clients again.
 func TestClientsComeBackAfterARestart(t *testing.T) {
+	short.Skip(t, "it keeps clients busy for half a minute")
 	t.Parallel()
 	var g grown
 	for range 3 {
@@ -208,6 +211,7 @@ func TestClientsComeBackAfterARestart(t *testing.T) {
 // TestNearlyFullServersSendClients: servers close to max_connections accept no moved clients, but move theirs to a new
 // server.
 func TestNearlyFullServersSendClients(t *testing.T) {
+	short.Skip(t, "it waits half a minute for clients to move")
 	t.Parallel()
 	var g grown
 	g.addWith(t, &server.Options{Port: -1, MaxConn: 100})

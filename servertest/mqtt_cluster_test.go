@@ -15,6 +15,7 @@ import (
 
 // TestMQTTCluster: a session goes from server to server, and a client id has one connection in the whole cluster.
 func TestMQTTCluster(t *testing.T) {
+	t.Parallel()
 	var n []*testkit.Server
 	for _, s := range servertest.RunCluster(t, &server.Options{MQTT: server.MQTT{Host: "127.0.0.1", Port: -1}}) {
 		n = append(n, &testkit.Server{Server: s})

@@ -313,6 +313,7 @@ func TestMQTTLogins(t *testing.T) {
 }
 
 func TestMQTTWill(t *testing.T) {
+	t.Parallel()
 	s := startMQTT(t, nil)
 	n := testkit.Join(t, s.Address(), "")
 	n.Send("SUB will 1\r\n")
@@ -427,6 +428,7 @@ func TestMQTTRequest(t *testing.T) {
 
 // TestMQTTWillDelay: the will comes after its delay, unless the client is back before.
 func TestMQTTWillDelay(t *testing.T) {
+	t.Parallel()
 	s := startMQTT(t, nil)
 	n := testkit.Join(t, s.Address(), "")
 	n.Send("SUB will.* 1\r\n")
@@ -586,6 +588,7 @@ func TestMQTTRefusedAgain(t *testing.T) {
 }
 
 func TestMQTTMonitoring(t *testing.T) {
+	t.Parallel()
 	s := startMQTT(t, nil)
 	testkit.JoinMQTT(t, s.MQTTAddr(), "lamp").Sync()
 	testkit.JoinMQTT(t, s.MQTTAddr(), "other").Sync()

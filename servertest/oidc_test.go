@@ -29,6 +29,7 @@ func singleSignOn(t *testing.T) (*testkit.Issuer, *testkit.Server, *server.Optio
 }
 
 func TestTokensOfIssuers(t *testing.T) {
+	t.Parallel()
 	i, s, _ := singleSignOn(t)
 	ann := map[string]any{"sub": "ann", "not": "x", "team": "BLUE", "roles": []string{"a", "b", "*", "x.>"}, "kubernetes.io": map[string]any{"namespace": "ns"}}
 	with := func(name string, value any) string {
@@ -96,6 +97,7 @@ func TestTokensOfIssuers(t *testing.T) {
 
 // TestTokenExpiry: the connection ends with the token.
 func TestTokenExpiry(t *testing.T) {
+	t.Parallel()
 	i, s, _ := singleSignOn(t)
 	ended, told := farewells()
 	join(t, s, nats.Token(i.Token(map[string]any{"sub": "ann", "not": "x", "team": "RED", "exp": expiresSoon()})), told)
@@ -104,6 +106,7 @@ func TestTokenExpiry(t *testing.T) {
 
 // TestTokenOfLeafNode: the connection of a leaf node also ends with its token.
 func TestTokenOfLeafNode(t *testing.T) {
+	t.Parallel()
 	i, _, o := singleSignOn(t)
 	o = o.Clone()
 	o.LeafNodes.Host, o.LeafNodes.Port = "127.0.0.1", -1
@@ -129,6 +132,7 @@ func TestOnlyIssuers(t *testing.T) {
 // TestIssuerDown: connected clients stay, even after a reload, and others can log in if the key is known. Otherwise
 // they have to try again.
 func TestIssuerDown(t *testing.T) {
+	t.Parallel()
 	i, s, o := singleSignOn(t)
 	token := nats.Token(i.Token(map[string]any{"sub": "ann", "not": "x", "team": "RED"}))
 	i.Down.Store(true)
@@ -164,6 +168,7 @@ func TestIssuerDown(t *testing.T) {
 
 // TestIssuerHangs: if an issuer does not respond, only clients with its tokens have to wait.
 func TestIssuerHangs(t *testing.T) {
+	t.Parallel()
 	hold, asked := make(chan struct{}), make(chan struct{}, 100)
 	hanging := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { asked <- struct{}{}; <-hold }))
 	t.Cleanup(hanging.Close)

@@ -43,7 +43,7 @@ func TestChangesOfAccounts(t *testing.T) {
 	news := receive(t, bystander, "news")
 	publisher := join(t, s, from.User("x", nil).Option())
 	publish(t, publisher, "news", "1")
-	if got := news(5 * time.Second); got != "news 1" {
+	if got := news(testkit.Patience); got != "news 1" {
 		t.Error("an import:", got)
 	}
 

@@ -33,7 +33,7 @@ func folderOptions(t *testing.T, op *testkit.Operator, sys *testkit.Tenant, kind
 // ask sends a request in the system account, and checks that the response contains want.
 func ask(t *testing.T, sys *nats.Conn, subj, body, want string) {
 	t.Helper()
-	m, err := sys.Request(subj, []byte(body), 5*time.Second)
+	m, err := sys.Request(subj, []byte(body), testkit.Patience)
 	if err != nil {
 		t.Fatalf("%s: %v", subj, err)
 	}

@@ -6,7 +6,6 @@ import (
 	"net/url"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/nats-io/jwt/v2"
 	"github.com/nats-io/nats.go"
@@ -31,7 +30,7 @@ func TestNoSecrets(t *testing.T) {
 	join(t, s)
 	seen := s.Text(t, "/connz?auth=1&subs=1&state=all") + s.Text(t, "/accountz?acc="+a.ID) + s.Text(t, "/varz")
 	nc.Close()
-	for e := events(5 * time.Second); ; e = events(5 * time.Second) {
+	for e := events(testkit.Patience); ; e = events(testkit.Patience) {
 		if seen += e; strings.Contains(e, "DISCONNECT") {
 			break
 		}

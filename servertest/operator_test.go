@@ -95,11 +95,11 @@ func TestCredentials(t *testing.T) {
 	ann, ben := join(t, s, nats.UserCredentials(a.User("ann", nil).File())), join(t, s, nats.UserCredentials(b.User("ben", nil).File()))
 	atAnn, atBen := receive(t, ann, "x"), receive(t, ben, "x")
 	publish(t, ann, "x", "1")
-	if got := atAnn(5 * time.Second); got != "x 1" {
+	if got := atAnn(testkit.Patience); got != "x 1" {
 		t.Error("in the account:", got)
 	}
 	publish(t, ben, "x", "2")
-	if got := atBen(5 * time.Second); got != "x 2" {
+	if got := atBen(testkit.Patience); got != "x 2" {
 		t.Error("in the other account, where the first message must not be:", got)
 	}
 
@@ -142,10 +142,10 @@ func TestAccountRules(t *testing.T) {
 		t.Fatal(err)
 	}
 	publish(t, ann, "news.x", "1")
-	if got := news(5 * time.Second); got != "from.a.x 1" {
+	if got := news(testkit.Patience); got != "from.a.x 1" {
 		t.Error("an imported stream:", got)
 	}
-	if m, err := ben.Request("ask.a", nil, 5*time.Second); err != nil || string(m.Data) != "here" {
+	if m, err := ben.Request("ask.a", nil, testkit.Patience); err != nil || string(m.Data) != "here" {
 		t.Error("an imported service:", err)
 	}
 	testkit.Eventually(t, "the account's payload", func() bool { return ann.MaxPayload() == 64 })

@@ -65,12 +65,17 @@ func TestUserLimits(t *testing.T) {
 	s := operatorMode(t, op, a)
 	nc := join(t, s, a.User("x", func(c *jwt.UserClaims) { c.Limits.Subs, c.Limits.Payload = 1, 8 }).Option())
 	testkit.Eventually(t, "the user's payload", func() bool { return nc.MaxPayload() == 8 })
-	receive(t, nc, "a")
+	first := receive(t, nc, "a")
 	second, err := nc.SubscribeSync("b")
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err = second.NextMsg(5 * time.Second); err == nil {
+	publish(t, nc, "b", "1")
+	publish(t, nc, "a", "2")
+	if got := first(testkit.Patience); got != "a 2" {
+		t.Errorf("the first subscription received %q", got)
+	}
+	if n, _, _ := second.Pending(); n > 0 {
 		t.Error("a second subscription received something")
 	}
 	testkit.Eventually(t, "the refusal", func() bool { return s.Log.Count("maximum subscriptions exceeded") > 0 })
@@ -99,7 +104,7 @@ func TestRoles(t *testing.T) {
 	nc := join(t, s, u.Option())
 	for _, subj := range []string{"name.lamp", "subject." + u.ID, "tag.1", "tag.2", "account.ACC", "key." + a.ID, "site.berlin"} {
 		publish(t, nc, subj, "")
-		if got := all(5 * time.Second); got != subj+" " {
+		if got := all(testkit.Patience); got != subj+" " {
 			t.Errorf("%s: %q", subj, got)
 		}
 	}
@@ -165,7 +170,7 @@ func TestActivation(t *testing.T) {
 		if c.gets {
 			want = subj + " 1"
 		}
-		if got := next(5 * time.Second); got != want {
+		if got := next(testkit.Patience); got != want {
 			t.Errorf("%s: got %q, want %q", c.name, got, want)
 		}
 	}
@@ -186,7 +191,7 @@ func TestSentinel(t *testing.T) {
 	guest := join(t, s)
 	publish(t, guest, "private", "")
 	publish(t, guest, "guests", "")
-	if got := all(5 * time.Second); got != "guests " {
+	if got := all(testkit.Patience); got != "guests " {
 		t.Errorf("from a client without credentials: %q", got)
 	}
 }

@@ -14,6 +14,7 @@ import (
 // TestClientsReadWhatTheyWrite: on each server of a cluster, clients write values to a bucket with three replicas and
 // read them at once, while its leader changes.
 func TestClientsReadWhatTheyWrite(t *testing.T) {
+	t.Parallel()
 	ctx, servers := t.Context(), servertest.RunCluster(t, nil)
 	connect := func(i int) (*nats.Conn, jetstream.JetStream) {
 		nc := must[*nats.Conn](t)(nats.Connect(servers[i].ClientURL()))

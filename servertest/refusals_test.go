@@ -13,6 +13,7 @@ import (
 // TestRefusalsOfReplicatedStreams: every replica refuses the message, but only the leader answers the client and counts
 // it.
 func TestRefusalsOfReplicatedStreams(t *testing.T) {
+	t.Parallel()
 	servers := servertest.RunCluster(t, nil)
 	nc, err := nats.Connect(servers[0].Addr().String())
 	if err != nil {

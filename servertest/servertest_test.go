@@ -52,6 +52,7 @@ func TestStreams(t *testing.T) {
 
 // TestRunCluster: a stream still exists after one of its three servers has stopped.
 func TestRunCluster(t *testing.T) {
+	t.Parallel()
 	servers := servertest.RunCluster(t, nil)
 	nc, err := nats.Connect(servers[2].ClientURL())
 	if err != nil {

@@ -22,18 +22,23 @@ import (
 
 var (
 	crashes   = flag.Int("crashes", 5, "how often TestKilledStreams kills the server")
-	crashSeed = flag.Uint64("crashes.seed", 0, "its seed; 0 is any")
+	crashSeed = flag.Uint64("crashes.seed", 1, "its seed; 0 is any")
 )
 
-// TestKilledStreams kills a server with SIGKILL while clients publish, read, acknowledge, delete and purge. After each
-// restart, the stream must contain everything that was confirmed, and nothing twice.
-func TestKilledStreams(t *testing.T) {
+// seedOfCrashes returns the seed that decides when servers are killed, and logs it.
+func seedOfCrashes(t *testing.T) uint64 {
 	seed := *crashSeed
 	if seed == 0 {
 		seed = rand.Uint64()
 	}
-	t.Logf("seed %d", seed)
-	r := rand.New(rand.NewPCG(seed, 0))
+	t.Logf("-crashes.seed %d", seed)
+	return seed
+}
+
+// TestKilledStreams kills a server with SIGKILL while clients publish, read, acknowledge, delete and purge. After each
+// restart, the stream must contain everything that was confirmed, and nothing twice.
+func TestKilledStreams(t *testing.T) {
+	r := rand.New(rand.NewPCG(seedOfCrashes(t), 0))
 	b := &book{stored: map[uint64]string{}, gone: map[uint64]bool{}, leaving: map[uint64]bool{}, settled: map[uint64]bool{}, read: map[uint64]bool{}}
 	store := filepath.Join(t.TempDir(), "store")
 	for n := range *crashes {

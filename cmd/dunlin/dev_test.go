@@ -154,6 +154,7 @@ func TestDevWithOneNode(t *testing.T) {
 
 // TestDevKeepsStreams: the nodes store streams, print where, and find them at the next start.
 func TestDevKeepsStreams(t *testing.T) {
+	t.Parallel()
 	t.Run("one node", func(t *testing.T) { keepsStreams(t, "--nodes", "1") })
 	t.Run("three nodes", func(t *testing.T) { keepsStreams(t) })
 }

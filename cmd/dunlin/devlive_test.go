@@ -45,6 +45,7 @@ func (k *keyboard) types(line string) {
 
 // TestDevObeysCommands stops, freezes, restarts and adds servers in a running cluster.
 func TestDevObeysCommands(t *testing.T) {
+	t.Parallel()
 	screen, tty := openTerminal(t)
 	cmd := command("dev", "-p", "-1", "--nodes", "2")
 	cmd.Env = append(cmd.Env, "TERM=xterm", "NO_COLOR=1", "XDG_DATA_HOME="+t.TempDir())

@@ -27,6 +27,7 @@ func runDrained(t *testing.T, args ...string) (string, error) {
 // TestDrain: the server hands over its leaderships and keeps running until it is stopped. The tests of lame duck mode
 // cover what happens to clients.
 func TestDrain(t *testing.T) {
+	t.Parallel()
 	r, nodes := startDev(t)
 	api := r.dialNode(nodes[0])
 	api.send("SUB in.* 1\r\n")

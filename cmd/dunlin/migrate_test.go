@@ -85,6 +85,7 @@ func contentOf(t *testing.T, js jetstream.JetStream, name string) string {
 // TestMigrateDeletedMeanwhile: messages that the old side loses after they were copied do not come back, and no
 // sequence is used twice.
 func TestMigrateDeletedMeanwhile(t *testing.T) {
+	t.Parallel()
 	from, to := storing(t), storing(t)
 	old, next := jetStreamOf(t, from), jetStreamOf(t, to)
 	streams := map[string]jetstream.Stream{}
@@ -152,6 +153,7 @@ func TestMigrateDeletedMeanwhile(t *testing.T) {
 
 // TestMigrateInterrupted cancels migrations at every step. The next run completes them, and nothing is lost.
 func TestMigrateInterrupted(t *testing.T) {
+	t.Parallel()
 	for _, step := range []string{"planned", "mirrored", "moving", "moved"} {
 		t.Run(step, func(t *testing.T) {
 			t.Parallel()

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"dunlin/internal/testkit"
+	"dunlin/internal/testkit/short"
 )
 
 // TestKilledMQTT kills servers with SIGKILL at any step of QoS 1 and 2: one that is alone, one of three, and all three at once. What a publisher
@@ -40,6 +41,7 @@ type mqttFleet struct {
 	servers []*running
 	at      []atomic.Pointer[string] // for MQTT
 	steps   atomic.Int64             // packets that clients have got
+	dials   atomic.Int64             // clients dial the servers in turn
 	over    atomic.Bool
 
 	mu  sync.Mutex
@@ -117,7 +119,8 @@ func (f *mqttFleet) kill(list ...int) {
 }
 
 func (f *mqttFleet) play() {
-	const publishers, crashes = 4, 6
+	const publishers = 4
+	crashes := max(3, short.Count(6)) // the third one kills all servers
 	f.got = make(map[string]int)
 	promised := make([]int, publishers) // messages that are acknowledged
 	subscribed := make(chan struct{})
@@ -130,8 +133,9 @@ func (f *mqttFleet) play() {
 	for p := range publishers {
 		publishing.Go(func() { promised[p] = (&mqttDevice{fleet: f, id: fmt.Sprint("pub", p)}).publish(p) })
 	}
+	r := rand.New(rand.NewPCG(seedOfCrashes(f.t), 0))
 	for n := range crashes {
-		next := f.steps.Load() + 50 + rand.Int64N(200)
+		next := f.steps.Load() + 50 + r.Int64N(200)
 		testkit.Eventually(f.t, "messages flow", func() bool { return f.steps.Load() >= next })
 		if all := n%3 == 2; all && len(f.servers) == 3 {
 			f.kill(0, 1, 2)
@@ -196,7 +200,7 @@ func (d *mqttDevice) connect() (conn net.Conn) {
 		if ended {
 			return true
 		}
-		n := rand.IntN(len(d.fleet.at))
+		n := int(d.fleet.dials.Add(1)) % len(d.fleet.at)
 		nc, err := net.Dial("tcp", *d.fleet.at[n].Load())
 		if err != nil {
 			return false

@@ -10,6 +10,7 @@ import (
 	"net"
 	"os"
 	"os/exec"
+	"os/signal"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -31,6 +32,10 @@ func TestMain(m *testing.M) {
 	if setting := os.Getenv(asClients); setting != "" {
 		beClients(setting)
 		return
+	}
+	// A shell starts background jobs with SIGINT ignored, and children would inherit that. They do not inherit a handler.
+	if signal.Ignored(os.Interrupt) {
+		signal.Notify(make(chan os.Signal, 1), os.Interrupt)
 	}
 	os.Exit(m.Run())
 }

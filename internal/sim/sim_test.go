@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 
 	"dunlin/internal/proto/wire"
+	"dunlin/internal/testkit/short"
 )
 
 var (
@@ -68,7 +69,7 @@ func live(w *World) {
 
 // many runs worlds of one kind until a rule is violated.
 func many(t *testing.T, usual uint64, o Options, fn func(w *World)) {
-	from, to := uint64(1), usual
+	from, to := uint64(1), short.Count(usual)
 	if *seeds > 0 {
 		to = *seeds
 	}

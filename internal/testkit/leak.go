@@ -4,6 +4,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
 
@@ -26,7 +27,14 @@ func NothingLeft(t testing.TB) {
 		if !Within(Patience, func() bool { left = goleak.Find(goroutines); return left == nil }) {
 			t.Errorf("left behind: %v", left)
 		}
-		if !Within(Patience, func() bool { return len(OpenFiles(t)) <= len(files) }) {
+		closed := func() bool {
+			if len(OpenFiles(t)) <= len(files) {
+				return true
+			}
+			runtime.GC() // after a failed connect, nats.go leaves its socket to the garbage collector
+			return false
+		}
+		if !Within(Patience, closed) {
 			t.Errorf("%d files were open before, these are now:\n%s", len(files), strings.Join(OpenFiles(t), "\n"))
 		}
 	})

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"dunlin/internal/base/disk"
+	"dunlin/internal/testkit/short"
 )
 
 // write creates files in a folder and one below it, as for streams.
@@ -47,7 +48,7 @@ func plainFiles(t *testing.T, under disk.FS, texts map[string]string) (n int) {
 // TestKeysChange changes from plain files to one key, to another, and back, with a power failure at each step.
 func TestKeysChange(t *testing.T) {
 	steps := []Keys{{Now: "one"}, {Now: "two", Previous: "one"}, {Previous: "two"}}
-	for crashAt := 1; ; crashAt++ {
+	for crashAt := 1; ; crashAt += short.Stride() {
 		under := folder(t)
 		texts := write(t, under)
 		crashes := 0

@@ -67,8 +67,9 @@ func frames(w *Writer, p []byte, chunk int) (out []byte) {
 func TestWriterToReader(t *testing.T) {
 	text := []byte(strings.Repeat("PUB a.subject 11\r\nhello world\r\n", 20_000))
 	noise := make([]byte, 300_000)
+	r := rand.New(rand.NewPCG(1, 0))
 	for i := range noise {
-		noise[i] = byte(rand.Uint32())
+		noise[i] = byte(r.Uint32())
 	}
 	for _, w := range []Writer{{Mask: true}, {Mask: true, Deflate: true}, {Deflate: true}} {
 		for _, data := range [][]byte{text[:10], text[:200], text, noise} {

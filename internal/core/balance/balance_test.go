@@ -6,6 +6,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"dunlin/internal/testkit/short"
 )
 
 var start = time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
@@ -153,7 +155,7 @@ func TestEvenWithinAMinute(t *testing.T) {
 	for _, reach := range []float64{1, 0.5, 0.3} {
 		for _, shape := range [][]int{{10_000, 10_000, 10_000, 0, 0}, {9000, 9000, 0}, {300, 300, 300, 0, 0}, {1000, 0}, {100, 100, 0}, {500, 400, 300, 200, 100, 0}} {
 			t.Run(fmt.Sprint(reach, shape), func(t *testing.T) {
-				for seed := range uint64(5) {
+				for seed := range short.Count(uint64(5)) {
 					c := newCluster(seed, reach, shape...)
 					excess, share := 0, 0
 					for _, n := range shape {

@@ -6,6 +6,8 @@ import (
 	"runtime"
 	"sync"
 	"testing"
+
+	"dunlin/internal/testkit/short"
 )
 
 // peer is what the other end of a connection knows.
@@ -248,7 +250,7 @@ func TestAgain(t *testing.T) {
 // TestSomebodyWhoSleeps: a connection that does not read does not increase memory use, and knows everything after it
 // has caught up.
 func TestSomebodyWhoSleeps(t *testing.T) {
-	for seed := range uint64(8) {
+	for seed := range short.Count(uint64(8)) {
 		rnd := rand.New(rand.NewPCG(seed, 2))
 		var l Ledger
 		m := model{}

@@ -10,6 +10,7 @@ import (
 	"go.etcd.io/raft/v3"
 
 	"dunlin/internal/base/disk"
+	"dunlin/internal/testkit/short"
 )
 
 // TestReads: a leader allows reads when the others confirm that it still leads, and refuses them when it cannot reach
@@ -78,7 +79,7 @@ func (s *server) read(answers []raft.ReadState) {
 // leaders, and replaces its members.
 func TestReadsAreNotOld(t *testing.T) {
 	asked, answered, followers := uint64(0), 0, 0
-	for seed := *first; seed < *first+uint64(*seeds); seed++ {
+	for seed := *first; seed < *first+uint64(short.Count(*seeds)); seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			cryptotest.SetGlobalRandom(t, seed)
 			w := newWorld(t, seed, 1+2*int(seed%3))

@@ -12,6 +12,7 @@ import (
 	"dunlin/internal/base/disk"
 	"dunlin/internal/base/task"
 	"dunlin/internal/engine/journal"
+	"dunlin/internal/testkit/short"
 )
 
 // fleet consists of three servers with many groups.
@@ -129,12 +130,13 @@ func (f *fleet) awake() (count int) {
 // TestIdleGroupsSleep: idle groups cost nothing. When a server is lost, all groups that it led have a new leader after
 // about a second, and go back to sleep.
 func TestIdleGroupsSleep(t *testing.T) {
-	const groups = 2000
+	groups := short.Count(2000)
 	synctest.Test(t, func(t *testing.T) {
 		f := &fleet{t: t, ships: map[Node]*ship{}}
 		replicas := make([][]Node, groups)
+		r := rand.New(rand.NewPCG(1, 0))
 		for n := range replicas {
-			replicas[n] = []Node{Node(rand.Uint64() | 1), Node(rand.Uint64() | 1), Node(rand.Uint64() | 1)}
+			replicas[n] = []Node{Node(r.Uint64() | 1), Node(r.Uint64() | 1), Node(r.Uint64() | 1)}
 		}
 		for self := range Node(3) {
 			f.start(self+1, replicas)

@@ -16,6 +16,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"dunlin/internal/engine/journal"
+	"dunlin/internal/testkit/short"
 )
 
 var (
@@ -340,7 +341,7 @@ func TestAgreement(t *testing.T) {
 		21579, // in a crash, a replica forgets that others were removed, and asks them for votes
 		24663, // a follower's disk has lost the entry from which the leader continues
 	}
-	for seed := *first; seed < *first+uint64(*seeds); seed++ {
+	for seed := *first; seed < *first+uint64(short.Count(*seeds)); seed++ {
 		runs = append(runs, seed)
 	}
 	for _, seed := range runs {

@@ -14,6 +14,7 @@ import (
 	"dunlin/internal/base/disk"
 	"dunlin/internal/engine/consensus"
 	"dunlin/internal/engine/jetstream"
+	"dunlin/internal/testkit/short"
 )
 
 // cloned returns two copies of the disk of a server with the stream S. The older one has one message, and the original
@@ -84,7 +85,7 @@ func TestClonedServer(t *testing.T) {
 // TestPowerFailsWhileACloneIsSetAside interrupts the power at every change to the disk.
 func TestPowerFailsWhileACloneIsSetAside(t *testing.T) {
 	t.Parallel()
-	for at, reached := 1, true; reached && !t.Failed(); at++ {
+	for at, reached := 1, true; reached && !t.Failed(); at += short.Stride() {
 		synctest.Test(t, func(t *testing.T) {
 			f, original := withOlderClone(t)
 			defer f.killAll()

@@ -16,6 +16,7 @@ import (
 	"dunlin/internal/engine/journal"
 	"dunlin/internal/engine/local"
 	"dunlin/internal/proto/jsapi"
+	"dunlin/internal/testkit/short"
 )
 
 // member publishes message n of an atomic batch. The last one commits it. The response is sent to the channel.
@@ -43,7 +44,7 @@ func (w *world) together(subject, id string, n int) string {
 
 // TestBatchesSurviveACrashWhole cuts the power at any write or sync while batches and other messages are published.
 func TestBatchesSurviveACrashWhole(t *testing.T) {
-	for seed := range uint64(20) {
+	for seed := range short.Count(uint64(20)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			r := rand.New(rand.NewPCG(seed, 8))

@@ -18,11 +18,12 @@ import (
 	"dunlin/internal/engine/consensus"
 	"dunlin/internal/engine/journal"
 	"dunlin/internal/proto/jsapi"
+	"dunlin/internal/testkit/short"
 )
 
 // TestCopiesUnderFaults: journals are so small that servers constantly need copies.
 func TestCopiesUnderFaults(t *testing.T) {
-	for seed := range 2 {
+	for seed := range short.Count(2) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				underFaults(t, uint64(seed), 10_000, smallJournal)
@@ -356,7 +357,7 @@ func powerFails(t *testing.T, limit string, completes bool) {
 		for self := range f.all() {
 			disks[self] = f.kill(self)
 		}
-		for at, over := 1, false; !over; at++ {
+		for at, over := 1, false; !over; at += short.Stride() {
 			for self, fs := range disks {
 				f.start(self, fs.Restart(uint64(at)))
 			}

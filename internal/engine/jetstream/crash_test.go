@@ -9,13 +9,14 @@ import (
 
 	"dunlin/internal/base/disk"
 	"dunlin/internal/proto/jsapi"
+	"dunlin/internal/testkit/short"
 )
 
 // TestAcknowledgedSurvivesACrash cuts the power at any write or sync, while messages are published, delivered and
 // acknowledged. Alternatively, it kills the server there, and cuts the power soon after the next one has read what the
 // system had in its cache.
 func TestAcknowledgedSurvivesACrash(t *testing.T) {
-	for seed := range uint64(20) {
+	for seed := range short.Count(uint64(20)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			r := rand.New(rand.NewPCG(seed, 0))
@@ -105,7 +106,7 @@ func check(w *world, stored int, settled uint64) {
 // nothing, and ends in the same way. Each time, the messages must be the same as before, and the state found by one
 // start must also be found by the next.
 func TestTwoCrashesInARow(t *testing.T) {
-	for seed := range uint64(12) {
+	for seed := range short.Count(uint64(12)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			r := rand.New(rand.NewPCG(seed, 23))

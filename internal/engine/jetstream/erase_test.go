@@ -13,6 +13,7 @@ import (
 
 	"dunlin/internal/base/disk"
 	"dunlin/internal/testkit"
+	"dunlin/internal/testkit/short"
 )
 
 // TestErasedBeforeTheAnswer: once a secure deletion is confirmed, nothing of the message is left on the disk, whether
@@ -95,7 +96,7 @@ func holds(t *testing.T, fs disk.FS, dir string, what []byte) string {
 func TestASecureDeleteIsCutShort(t *testing.T) {
 	secret := strings.Repeat("the secret of the message ", 10)
 	for at, whole := 1, false; !whole; at++ {
-		for seed := range uint64(3) {
+		for seed := range short.Count(uint64(3)) {
 			fs := disk.NewMem()
 			w := start(t, fs)
 			w.api("STREAM.CREATE.S", `{"name":"S","subjects":["s"]}`, nil)

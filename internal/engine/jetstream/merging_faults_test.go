@@ -17,6 +17,7 @@ import (
 	"dunlin/internal/engine/consensus"
 	"dunlin/internal/engine/local"
 	"dunlin/internal/proto/jsapi"
+	"dunlin/internal/testkit/short"
 )
 
 var mergeSeeds = flag.Int("merging.seeds", 4, "how many random runs TestGroupsMeetUnderFaults makes")
@@ -25,7 +26,7 @@ var mergeSeeds = flag.Int("merging.seeds", 4, "how many random runs TestGroupsMe
 // streams, and publish. Servers lose their power, and connections fail. In the end, there is a single group, which has
 // every stream once, with all its messages.
 func TestGroupsMeetUnderFaults(t *testing.T) {
-	for seed := range *mergeSeeds {
+	for seed := range short.Count(*mergeSeeds) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { meetUnderFaults(t, rand.New(rand.NewPCG(uint64(seed), 5))) })
 		})
@@ -237,7 +238,7 @@ func (f *flock) has(users []*user) {
 // TestLeadersDieWhileGroupsMeet interrupts the power of one group's leader at each step, for a while.
 func TestLeadersDieWhileGroupsMeet(t *testing.T) {
 	const question, invitation = 10, 4
-	for step := 1; step <= 5; step++ {
+	for step := 1; step <= 5; step += short.Stride() {
 		for victim := range 2 {
 			synctest.Test(t, func(t *testing.T) {
 				groups := [][]consensus.Node{{1, 2, 3}, {4, 5, 6}}

@@ -8,6 +8,7 @@ import (
 
 	"dunlin/internal/base/disk"
 	"dunlin/internal/proto/jsapi"
+	"dunlin/internal/testkit/short"
 )
 
 // needs is a stream that keeps each message for the consumers that need it.
@@ -24,7 +25,7 @@ type needs struct {
 // TestMessagesStayForWhoNeedsThem: whatever happens in between, a message exists exactly until every consumer that
 // needs it has acknowledged it.
 func TestMessagesStayForWhoNeedsThem(t *testing.T) {
-	for seed := range uint64(6) {
+	for seed := range short.Count(uint64(6)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			n := &needs{world: start(t, disk.NewMem()), random: rand.New(rand.NewPCG(seed, 2)), stored: map[uint64]map[string]bool{}, subject: map[uint64]string{}, readers: map[string]string{}}

@@ -12,6 +12,7 @@ import (
 	"dunlin/internal/base/disk"
 	"dunlin/internal/engine/jetstream"
 	"dunlin/internal/proto/jsapi"
+	"dunlin/internal/testkit/short"
 )
 
 // fill publishes messages to s.a and s.b in turn. In tests, each command removes only two messages, so a purge needs
@@ -156,7 +157,7 @@ func TestACrashDuringAPurge(t *testing.T) {
 // gone, and the configuration has the new value, even after a crash during the update.
 func TestAShorterMaxAge(t *testing.T) {
 	const config = `{"name":"S","subjects":["s.>"],"max_age":100000000,"duplicate_window":100000000}`
-	for seed := range uint64(12) {
+	for seed := range short.Count(uint64(12)) {
 		r, fs := rand.New(rand.NewPCG(seed, 0)), disk.NewMem()
 		w := start(t, fs)
 		w.api("STREAM.CREATE.S", `{"name":"S","subjects":["s.>"]}`, nil)

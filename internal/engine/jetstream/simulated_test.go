@@ -15,6 +15,7 @@ import (
 	"dunlin/internal/engine/consensus"
 	"dunlin/internal/engine/local"
 	"dunlin/internal/proto/jsapi"
+	"dunlin/internal/testkit/short"
 )
 
 var (
@@ -32,7 +33,7 @@ var (
 //   - all replicas are equal.
 func TestSimulated(t *testing.T) {
 	passed, publishes, copies := time.Duration(0), 0, int64(0)
-	for seed := *simulateFirst; passed < *simulate; seed++ {
+	for seed := *simulateFirst; passed < short.Count(*simulate); seed++ {
 		ok := t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				began := time.Now()

@@ -10,15 +10,15 @@ import (
 
 	"dunlin/internal/base/disk"
 	"dunlin/internal/proto/jsapi"
+	"dunlin/internal/testkit"
+	"dunlin/internal/testkit/short"
 )
 
 // until repeats check until it returns true.
 func (w *world) until(what string, check func() bool) {
 	w.t.Helper()
-	for end := time.Now().Add(patience); !check(); {
-		if time.Now().After(end) {
-			w.t.Fatalf("%s: not after %v", what, patience)
-		}
+	if !testkit.Within(patience, check) {
+		w.t.Fatalf("%s: not after %v", what, patience)
 	}
 }
 
@@ -134,7 +134,7 @@ func TestFullCopy(t *testing.T) {
 // TestFinishedJobsDoNotComeAgain cuts the power while a work queue copies jobs from another one, and workers complete
 // them.
 func TestFinishedJobsDoNotComeAgain(t *testing.T) {
-	for seed := range uint64(4) {
+	for seed := range short.Count(uint64(4)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			r := rand.New(rand.NewPCG(seed, 0))

@@ -12,6 +12,7 @@ import (
 	"dunlin/internal/engine/journal"
 	"dunlin/internal/engine/local"
 	"dunlin/internal/proto/sysapi"
+	"dunlin/internal/testkit/short"
 )
 
 // TestNoLeader: without a majority, the client's own server reports that quickly, before the client's request times
@@ -133,7 +134,7 @@ func TestInfoDuringHandOver(t *testing.T) {
 		f.mu.Lock()
 		f.delay = 5 * time.Millisecond
 		f.mu.Unlock()
-		for round := range 20 {
+		for round := range short.Count(20) {
 			time.Sleep(time.Second)
 			next := fmt.Sprint("S", 1+round%3)
 			f.request("$JS.API.STREAM.LEADER.STEPDOWN.S", `{"placement":{"preferred":"`+next+`"}}`)

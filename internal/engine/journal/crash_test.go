@@ -8,6 +8,7 @@ import (
 
 	"dunlin/internal/base/disk"
 	"dunlin/internal/base/task"
+	"dunlin/internal/testkit/short"
 )
 
 // world is a disk with streams whose owners remember what has been confirmed.
@@ -121,7 +122,7 @@ func TestACrashWhileOpeningLosesNothing(t *testing.T) {
 	for range 3 {
 		s.propose(t, 2000)
 	}
-	for seed := range uint64(100) {
+	for seed := range short.Count(uint64(100)) {
 		for change, opened := 1, false; !opened; change++ {
 			w := world{disk: before.Restart(0), random: rand.New(rand.NewPCG(seed, 0))}
 			w.promised[0], w.proposed[0] = 3, 3
@@ -139,7 +140,7 @@ func TestAPowerFailureAfterTheProcessWasKilled(t *testing.T) {
 	steps := 40
 	whole := world{disk: disk.NewMem(), random: rand.New(rand.NewPCG(1, 0))}
 	must(t, whole.run(t, steps))
-	for at := 1; at <= whole.disk.Changes(); at++ {
+	for at := 1; at <= whole.disk.Changes(); at += short.Stride() {
 		for opened := range 3 { // how long the second process lives
 			w := world{disk: disk.NewMem(), random: rand.New(rand.NewPCG(1, 0))}
 			w.disk.CrashAt(at)
@@ -278,7 +279,7 @@ func TestAPowerFailureAfterALongTailWasCopied(t *testing.T) {
 		relaxed.propose(t, 3000)
 	}
 	strict.propose(t, 100)
-	for seed := range uint64(10) {
+	for seed := range short.Count(uint64(10)) {
 		for change, whole := 1, false; !whole; change++ {
 			m := before.Restart(0)
 			m.CrashAt(change)

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"dunlin/internal/base/disk"
+	"dunlin/internal/testkit/short"
 )
 
 // A failed sync is final: the next one would succeed without having written the data.
@@ -572,7 +573,7 @@ func retry(err error, do func() error) error {
 // and a later power failure does not lose any acknowledged entry.
 func TestAFullDiskThatShowsAtTheSync(t *testing.T) {
 	for _, forget := range []bool{false, true} {
-		for first := 1; first < 50; first++ {
+		for first := 1; first < 50; first += short.Stride() {
 			synctest.Test(t, func(t *testing.T) { unsynced(t, forget, first, 1+first%4) })
 		}
 	}

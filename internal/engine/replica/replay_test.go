@@ -17,6 +17,7 @@ import (
 	"dunlin/internal/engine/journal"
 	"dunlin/internal/engine/store"
 	"dunlin/internal/proto/jsapi"
+	"dunlin/internal/testkit/short"
 )
 
 var replaySeeds = flag.Int("replay.seeds", 10, "how many random logs TestEveryCheckpoint replays")
@@ -25,7 +26,7 @@ var replaySeeds = flag.Int("replay.seeds", 10, "how many random logs TestEveryCh
 // after it must have the same results, and lead to the same state.
 func TestEveryCheckpoint(t *testing.T) {
 	const length = 70
-	for seed := range *replaySeeds {
+	for seed := range short.Count(*replaySeeds) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			g := &generator{Rand: rand.New(rand.NewPCG(uint64(seed), 23)), now: time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC).UnixNano()}

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"dunlin/internal/base/disk"
+	"dunlin/internal/testkit/short"
 )
 
 // contents lists everything that users see of a store.
@@ -186,7 +187,7 @@ func second(t *testing.T, from *Store, opts Options) *Store {
 }
 
 func TestCopyGoesOnFromWhatIsThere(t *testing.T) {
-	for seed := range uint64(100) {
+	for seed := range short.Count(uint64(100)) {
 		r := rand.New(rand.NewPCG(seed, 1))
 		fs := disk.NewMem()
 		opts := Options{FS: fs, Dir: "from", SegmentBytes: 4000, TailBytes: 500, Compress: r.IntN(2) == 0}

@@ -11,6 +11,7 @@ import (
 	"dunlin/internal/base/disk"
 	"dunlin/internal/core/stream"
 	"dunlin/internal/proto/jsapi"
+	"dunlin/internal/testkit/short"
 )
 
 // TestNoAllocationPerMessage applies messages to a stream that has reached its limit, so that each removes the oldest.
@@ -38,6 +39,7 @@ func TestNoAllocationPerMessage(t *testing.T) {
 
 // TestMemoryOfSubjects fills a stream with a million subjects. nats-server 2.15.2 needs 300 bytes for each.
 func TestMemoryOfSubjects(t *testing.T) {
+	short.Skip(t, "it stores a million subjects")
 	heap := func() uint64 {
 		runtime.GC()
 		var m runtime.MemStats

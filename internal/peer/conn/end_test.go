@@ -16,6 +16,7 @@ import (
 
 	"dunlin/internal/peer/conn"
 	"dunlin/internal/proto/sysapi"
+	"dunlin/internal/testkit/short"
 )
 
 // TestEndRightBehindData: the peer's last data and its end may both arrive before anybody reads. The reader must not
@@ -227,7 +228,7 @@ func (r *gatedRaw) Write(f func(fd uintptr) bool) error {
 func TestFinishDoesNotWaitForAStalledPeer(t *testing.T) {
 	for _, kind := range kinds {
 		t.Run(kind, func(t *testing.T) {
-			for range 20 {
+			for range short.Count(20) {
 				e, peer := open(t, kind, *conn.NewLimits(4<<20, time.Hour, conn.PolicyClose))
 				small(t, e.NetConn(), peer)
 				e.start(ignore)

@@ -112,8 +112,9 @@ func TestDecompressReadsTheReference(t *testing.T) {
 				_ = w.Flush()
 			}
 			all := out.Bytes()
+			r := rand.New(rand.NewPCG(1, 0))
 			for len(all) > 0 { // split anywhere
-				n := min(len(all), 1+rand.IntN(100000))
+				n := min(len(all), 1+r.IntN(100000))
 				if _, err := peer.Write(all[:n]); err != nil {
 					return
 				}

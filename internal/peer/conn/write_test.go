@@ -18,6 +18,7 @@ import (
 
 	"dunlin/internal/peer/conn"
 	"dunlin/internal/proto/sysapi"
+	"dunlin/internal/testkit/short"
 )
 
 // A letter is what the tests of order send: appender, number, size, filler.
@@ -383,7 +384,7 @@ func TestPeerGoneWhileWriting(t *testing.T) {
 func TestEndings(t *testing.T) {
 	for _, kind := range kinds {
 		t.Run(kind, func(t *testing.T) {
-			for round := range uint64(25) {
+			for round := range short.Count(uint64(25)) {
 				rnd := rand.New(rand.NewPCG(round, 7))
 				e, peer := open(t, kind, *conn.NewLimits(256<<10, time.Duration(rnd.IntN(20)+1)*time.Millisecond, conn.PolicyClose))
 				e.start(ignore)

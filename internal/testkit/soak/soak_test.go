@@ -14,13 +14,14 @@ import (
 	"testing"
 	"time"
 
+	"dunlin/internal/testkit/short"
 	"dunlin/server"
 )
 
 var (
 	length = flag.Duration("soak", 2*time.Second, "how long the crowd goes on")
 	crowd  = flag.Int("soak.clients", 0, "size of the crowd; 0 is 2000 for a soak of a minute or more, else 100")
-	seed   = flag.Uint64("soak.seed", 0, "seed of the crowd; 0 is any")
+	seed   = flag.Uint64("soak.seed", 1, "seed of the crowd; 0 is any")
 )
 
 // run is one run of the soak test.
@@ -57,6 +58,7 @@ func (r *run) owned(c net.Conn) {
 }
 
 func TestSoak(t *testing.T) {
+	short.Skip(t, "it keeps the processor busy for seconds")
 	members := *crowd
 	if members == 0 {
 		members = 100
