@@ -9,18 +9,34 @@ DESTDIR  ?=
 FUZZTIME ?= 30s
 SOAKTIME ?= 20m
 CLIENTS ?= 30000
-DIFFERTIME ?= 1h
+DIFFERTIME ?= 3m
 SIMTIME  ?= 24h
-SIMSEED  ?= 1
+SIMSEED  ?= $(shell date +%s)
 
 BINARY := bin/dunlin
-# All packages, the slowest first. Their tests mostly wait, so the others can run in the meantime.
-PACKAGES := ./servertest ./server ./internal/engine/jetstream ./cmd/dunlin ./...
+# One way to compile for the binary, the tests and the linters, so that they share the build cache, also between clones.
+export CGO_ENABLED := 0
+export GOFLAGS += -trimpath
+
+# The packages of the server, the slowest first. Their tests mostly wait, so the others can run in the meantime.
+PACKAGES := ./servertest ./server ./cmd/dunlin ./internal/engine/jetstream ./internal/peer/conn ./internal/...
+# Tests that wait need no core, so more of them run at once than there are cores. Collecting garbage less often
+# saves time in the linker and in the simulations.
+TEST := GOGC=400 $(GO) test -vet=off -p 5 -parallel 8
+RACE := CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(GO) test -vet=off -race -p 3 -parallel 4
+# Property tests use this seed in the quick targets, and a new one in the long targets.
+FIXED := RAPID_SEED=1
 # These packages and their tests run on one goroutine, so the race detector would only slow them down.
 SEQUENTIAL := archtest|base/vault|core/balance|core/claims|core/consumer|core/mesh|core/subjects|proto/jsapi
+# Where most goroutines meet: the path of a message, and the logs of streams.
+CONCURRENT := ./server ./internal/engine/consensus ./internal/peer/conn ./internal/peer/client ./internal/peer/replication \
+  ./internal/engine/journal ./internal/engine/broker ./internal/engine/local ./internal/engine/transfer \
+  ./internal/core/sublist ./internal/core/interest ./internal/base/rcu ./internal/base/task
+# The parts of test-long.
+LONG := test-full test-peers test-race test-net simulate differ spread vet-windows
 
 .DEFAULT_GOAL := help
-.PHONY: help run serve build install package test test-peers test-race test-net fuzz soak crash spread simulate differ bench bench-cluster bench-supercluster bench-edge bench-scaling bench-streams bench-cluster-streams bench-watched conformance lint vet fmt docs clean
+.PHONY: help run serve build install package test test-clients test-race-short test-long test-full test-peers test-race test-net vet-windows fuzz soak crash spread simulate differ bench bench-cluster bench-supercluster bench-edge bench-scaling bench-streams bench-cluster-streams bench-watched conformance lint vet fmt docs clean
 
 ##@ Use it
 run: build ## start a cluster of three servers with streams on ports 4222 to 4224 (PORT=…, ARGS="--demo …")
@@ -31,7 +47,7 @@ serve: build ## start one server on port 4222, with streams in a folder that it 
 
 build: ## build bin/dunlin
 	@mkdir -p bin
-	CGO_ENABLED=0 $(GO) build -trimpath -o $(BINARY) ./cmd/dunlin
+	$(GO) build -o $(BINARY) ./cmd/dunlin
 
 install: ## install the binary, a systemd unit and a sample configuration (PREFIX=/usr/local, DESTDIR=…)
 	@if command -v $(GO) >/dev/null || [ ! -x $(BINARY) ]; then $(MAKE) build; fi # sudo may not find Go
@@ -41,26 +57,60 @@ package: build ## make dist/: a .tar.gz, and a .deb where dpkg-deb is installed
 	@GO="$(GO)" deploy/package
 
 ##@ Check it
-test: vet ## format, go vet, and all tests of the server
-	$(GO) test -vet=off -p 3 -timeout 10m $(PACKAGES)
+test: ## the server's tests, with fixed seeds and short simulations (two minutes)
+	$(FIXED) $(TEST) -short -timeout 10m $(PACKAGES)
 
-test-peers: ## the server with nats-server, real clients and tools, and its last release; the tests of bench/ (ten minutes)
-	$(GO) -C bench test -timeout 5m ./...
-	$(GO) -C conformance test -count 1 -timeout 15m ./...
-	@conformance/setup.sh --missing
-
-test-race: ## the server's tests with the race detector (a quarter of an hour)
-	GORACE=atexit_sleep_ms=0 $(GO) test -vet=off -race -timeout 20m $$($(GO) list $(PACKAGES) | grep -Ev '/internal/($(SEQUENTIAL))$$')
-
-lint: vet ## gofmt, go vet for all three modules, and the rules of ARCHITECTURE.md
+lint: vet ## gofmt, go vet and staticcheck for all three modules, and the rules of ARCHITECTURE.md
 	$(GO) -C bench vet ./...
 	$(GO) -C conformance vet ./...
 	$(GO) test ./internal/archtest
+	.ci/staticcheck
+
+test-clients: ## the examples, real clients and tools, comparisons with nats-server, and the upgrade from the last release
+	$(TEST) -count 1 ./examples
+	$(TEST) -count 1 -run '^TestReleasedPrograms$$' ./server
+	$(GO) -C conformance test -short -count 1 -timeout 15m ./...
+	@conformance/setup.sh --missing clients
+
+test-race-short: ## the race detector on the packages where most goroutines meet
+	$(FIXED) $(RACE) -short -timeout 15m $(CONCURRENT)
 
 vet:
 	@unformatted=$$(git ls-files -co --exclude-standard '*.go' | xargs gofmt -l); \
 	if [ -n "$$unformatted" ]; then echo "not formatted (make fmt does it):"; echo "$$unformatted"; exit 1; fi
 	$(GO) vet ./...
+
+##@ Check it thoroughly
+test-long: ## test-full, test-peers, test-race, test-net, simulate, differ, spread and vet-windows; each also runs alone
+	@CONFORMANCE_STRICT=$$(conformance/setup.sh) $(MAKE) --keep-going -j1 $(LONG)
+
+test-full: ## the server's tests at full size, with new seeds for property tests
+	$(TEST) -count 1 -timeout 20m $(PACKAGES) ./examples
+
+test-peers: ## test-clients at full size, mixed clusters with nats-server, browsers, Kubernetes, Prometheus; the tests of bench/
+	$(GO) -C bench test -timeout 5m ./...
+	$(GO) -C conformance test -count 1 -timeout 30m ./...
+	@conformance/setup.sh --missing
+
+test-race: ## the server's tests at full size with the race detector
+	$(RACE) -timeout 30m $$($(GO) list $(PACKAGES) | grep -Ev '/internal/($(SEQUENTIAL))$$')
+
+test-net: ## clusters whose servers are killed, frozen and cut off, superclusters, hubs and leaf nodes, each server in a network namespace (needs root and iproute2)
+	$(GO) -C conformance test -count 1 -timeout 20m -v ./netlab -net
+
+simulate: ## three servers with a stream over SIMTIME (24h) of simulated time, which takes a minute or two: power failures, partitions, wrong clocks (new seeds; SIMSEED=… repeats a run); clusters that meet under such faults; and leaf nodes with failing links
+	$(GO) test -run '^TestSimulated$$' -count 1 -timeout 0 -v ./internal/engine/jetstream -args -simulate $(SIMTIME) -simulate.first $(SIMSEED)
+	$(GO) test -run '^TestGroupsMeetUnderFaults$$' -count 1 -timeout 0 ./internal/engine/jetstream -args -merging.seeds 10
+	$(GO) test -run '^TestWorlds$$' -count 1 -timeout 0 ./internal/peer/leafnode -args -worlds 1000 -worlds.first $(SIMSEED)
+
+differ: ## random requests to streams and configurations, played with Dunlin and a real nats-server for DIFFERTIME (3m) with new seeds; any difference is shown with its seed
+	$(GO) -C conformance test -count 1 -timeout 0 -v ./differ -differ $(DIFFERTIME)
+
+spread: ## CLIENTS (30000) on three servers that two more join, one of which restarts; all have their share within a minute, and no request is lost
+	$(GO) test -run '^TestClientsSpread$$' -count 1 -timeout 0 -v ./cmd/dunlin -args -spread $(CLIENTS)
+
+vet-windows: ## go vet of the code for Windows
+	GOOS=windows $(GO) vet ./...
 
 fuzz: ## every fuzz target for FUZZTIME (30s); new inputs that matter are kept in Go's cache
 	@set -e; for file in $$(git ls-files '*_test.go' | xargs grep -l '^func Fuzz'); do \
@@ -73,25 +123,11 @@ fuzz: ## every fuzz target for FUZZTIME (30s); new inputs that matter are kept i
 conformance: ## the same conversations with Dunlin and as recorded from a real nats-server; official clients
 	$(GO) -C conformance test -count 1 -timeout 30m -v ./...
 
-test-net: ## clusters whose servers are killed, frozen and cut off, superclusters, hubs and leaf nodes, each server in a network namespace (needs root and iproute2)
-	$(GO) -C conformance test -count 1 -timeout 20m -v ./netlab -net
-
 soak: ## clients that come, talk and die at random for SOAKTIME (20m); nothing may be lost or left behind
-	$(GO) test -run '^TestSoak$$' -count 1 -timeout 0 -v ./internal/testkit/soak -args -soak $(SOAKTIME)
+	$(GO) test -run '^TestSoak$$' -count 1 -timeout 0 -v ./internal/testkit/soak -args -soak $(SOAKTIME) -soak.seed 0
 
 crash: ## a server with streams that is killed 200 times while clients use it; nothing acknowledged may be lost or doubled
-	$(GO) test -run '^TestKilledStreams$$' -count 1 -timeout 0 -v ./cmd/dunlin -args -crashes 200
-
-spread: ## CLIENTS (30000) on three servers that two more join, one of which restarts; all have their share within a minute, and no request is lost
-	$(GO) test -run '^TestClientsSpread$$' -count 1 -timeout 0 -v ./cmd/dunlin -args -spread $(CLIENTS)
-
-simulate: ## three servers with a stream over SIMTIME (24h) of simulated time, which takes a minute or two: power failures, partitions, wrong clocks (SIMSEED=… repeats a run); clusters that meet under such faults; and leaf nodes with failing links
-	$(GO) test -run '^TestSimulated$$' -count 1 -timeout 0 -v ./internal/engine/jetstream -args -simulate $(SIMTIME) -simulate.first $(SIMSEED)
-	$(GO) test -run '^TestGroupsMeetUnderFaults$$' -count 1 -timeout 0 ./internal/engine/jetstream -args -merging.seeds 10
-	$(GO) test -run '^TestWorlds$$' -count 1 -timeout 0 ./internal/peer/leafnode -args -worlds 1000 -worlds.first $(SIMSEED)
-
-differ: ## random requests to streams and configurations, played with Dunlin and a real nats-server for DIFFERTIME (1h); any difference is shown with its seed
-	$(GO) -C conformance test -count 1 -timeout 0 -v ./differ -differ $(DIFFERTIME)
+	$(GO) test -run '^TestKilledStreams$$' -count 1 -timeout 0 -v ./cmd/dunlin -args -crashes 200 -crashes.seed 0
 
 ##@ Measure it
 bench: ## measure against nats-server side by side, and renew the table in bench/README.md (half an hour)
@@ -135,4 +171,4 @@ help:
 	@if [ -t 1 ]; then b=$$(printf '\033[1m'); c=$$(printf '\033[36m'); n=$$(printf '\033[0m'); fi; \
 	awk -v b="$$b" -v c="$$c" -v n="$$n" 'BEGIN { FS = ":.*## "; printf "%sDunlin%s: a server for every NATS client.\n", b, n } \
 	  /^##@ / { printf "\n%s%s%s\n", b, substr($$0, 5), n } \
-	  /^[a-z-]+:.*## / { printf "  %smake %-13s%s %s\n", c, $$1, n, $$2 }' $(firstword $(MAKEFILE_LIST))
+	  /^[a-z-]+:.*## / { printf "  %smake %-15s%s %s\n", c, $$1, n, $$2 }' $(firstword $(MAKEFILE_LIST))

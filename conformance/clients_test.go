@@ -101,6 +101,7 @@ func withWebSocket(t *testing.T, more string) (url, config string) {
 
 // TestBrowser opens the example page in a browser: it subscribes, and gets what a client over TCP publishes.
 func TestBrowser(t *testing.T) {
+	long(t, "it needs a browser")
 	t.Parallel()
 	chromium, err := exec.LookPath("chromium")
 	if err != nil {

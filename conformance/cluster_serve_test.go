@@ -26,6 +26,9 @@ func compositions() []composition {
 	if *real || *update {
 		return []composition{"nnn", "nnnnn"}
 	}
+	if testing.Short() {
+		return []composition{"ddd", "ndd"}
+	}
 	return []composition{"ddd", "ndd", "dnn", "nnd", "dnd", "ndnd", "ddnnd"}
 }
 

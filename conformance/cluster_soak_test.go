@@ -18,12 +18,13 @@ import (
 
 var (
 	soak     = flag.Duration("soak", 6*time.Second, "how long the clusters of TestClusterSoak are shaken")
-	soakSeed = flag.Uint64("soak-seed", 0, "what is done to them; 0 = chosen by the clock")
+	soakSeed = flag.Uint64("soak-seed", 1, "what is done to them; 0 = chosen by the clock")
 )
 
 // In a cluster of five, random nodes are killed, frozen, stopped and restarted as another kind, one at a time. Clients
 // of the other nodes lose no messages and get none twice. In the end, all nodes have the same information.
 func TestClusterSoak(t *testing.T) {
+	long(t, "it keeps five servers busy")
 	seed := *soakSeed
 	if seed == 0 {
 		seed = uint64(time.Now().UnixNano())

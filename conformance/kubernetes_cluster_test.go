@@ -205,6 +205,7 @@ var longAgo = time.Now().Add(-time.Hour)
 // TestKubernetesCluster installs, upgrades, scales and removes Dunlin on a Kubernetes cluster as described in
 // docs/operations.md.
 func TestKubernetesCluster(t *testing.T) {
+	long(t, "it needs a Kubernetes API server")
 	t.Parallel()
 	c := startControlPlane(t)
 	c.wait("the default service account", func() bool { return c.ask("GET", namespace+"/serviceaccounts/default", nil, nil) == nil })

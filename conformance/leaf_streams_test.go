@@ -87,6 +87,7 @@ var cuts = flag.Int("cuts", 10, "how often TestLeafCopies cuts the path to the h
 // TestLeafCopies: streams on either side of a leaf node connection have mirrors and are sources on the other. However
 // often the connection is interrupted, the copies finally have every message once, in order.
 func TestLeafCopies(t *testing.T) {
+	long(t, "it cuts the link ten times under load")
 	over(t, pairs(), func(t *testing.T, kinds composition) {
 		hub, port := serveHub(t, kinds[0], "jetstream { store_dir: js, domain: hub }", "")
 		path := through(t, port)

@@ -57,6 +57,14 @@ var binary = sync.OnceValues(func() (target.Binary, error) {
 	return target.Dunlin(context.Background())
 })
 
+// long leaves a test out of go test -short. The reason says what it needs, or what makes it slow.
+func long(t *testing.T, reason string) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("left out of short runs: " + reason)
+	}
+}
+
 // have returns a value that all tests of this run share: binary, reference, cli or certificates.
 func have[T any](t *testing.T, get func() (T, error)) T {
 	t.Helper()

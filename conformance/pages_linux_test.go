@@ -75,6 +75,7 @@ healthy() {
 // TestPages runs all commands in the pages for new users. Each page has its own network, in which all ports are free,
 // and a folder with the files of the checkout.
 func TestPages(t *testing.T) {
+	long(t, "it needs a network namespace")
 	if os.Getuid() != 0 {
 		board.skipped("commands of the documentation", "a network for them needs root")
 		t.Skip("a network of its own needs root")

@@ -38,6 +38,7 @@ func prometheusProgram(t *testing.T, name string) string {
 
 // TestAlertRules runs the tests of the alert rules, and checks the example configuration.
 func TestAlertRules(t *testing.T) {
+	long(t, "it needs promtool")
 	t.Parallel()
 	promtool := prometheusProgram(t, "promtool")
 	for _, args := range [][]string{{"check", "config", "prometheus.yml"}, {"test", "rules", "alerts_test.yml"}} {
@@ -196,6 +197,7 @@ func TestGrafanaSchema(t *testing.T) {
 // TestGrafanaBoard lets Prometheus scrape three servers with traffic. Every query of the dashboard must return series
 // with the labels used in its legend. No alert fires until a server is stopped.
 func TestGrafanaBoard(t *testing.T) {
+	long(t, "it needs Prometheus")
 	t.Parallel()
 	prometheusProgram(t, "prometheus")
 	m := readManifests(t)

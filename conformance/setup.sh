@@ -6,9 +6,12 @@
 #
 #	setup.sh              install what is missing, as far as that is possible
 #	setup.sh --missing    install nothing, and only say what cannot run
+#
+# With "clients" as the last argument, it only looks at the Node and C clients.
 set -u
 cd "$(dirname "$0")" || exit 1
-[ "${1-}" = --missing ] && look=1 || look=
+[ "${1-}" = --missing ] && look=1 && shift || look=
+[ "${1-}" = clients ] && all= || all=1
 
 has_node() { command -v node >/dev/null && [ -d clients/node/node_modules/@nats-io/obj ]; }
 current_node() { (cd clients/node && npm ls >/dev/null 2>&1); }
@@ -50,6 +53,8 @@ if [ -z "$look" ]; then
 		(cd clients/node && timeout 180 npm ci --no-audit --no-fund --fetch-retries 1 --fetch-timeout 30000) >&2
 	fi
 	has_c || install gcc libc6-dev libnats-dev >&2
+fi
+if [ -z "$look" ] && [ -n "$all" ]; then
 	has_browser >/dev/null || install chromium >&2
 	has_kubernetes >/dev/null || install_kubernetes >&2
 	has_promtool >/dev/null || install_promtool >&2
@@ -69,8 +74,8 @@ else
 fi
 if has_kubernetes >/dev/null && has_promtool >/dev/null; then
 	runs="$runs deploy"
-else
+elif [ -n "$all" ]; then
 	echo "not all run: tests of deploy/ (they take etcd, kube-apiserver, kube-controller-manager, kubectl, prometheus and promtool; make -C conformance setup installs them on Debian where there is micromamba, as root)" >&2
 fi
-has_browser >/dev/null || echo "not run: the dashboard in a browser (it takes Chromium; make -C conformance setup installs it on Debian, as root)" >&2
+[ -z "$all" ] || has_browser >/dev/null || echo "not run: the dashboard in a browser (it takes Chromium; make -C conformance setup installs it on Debian, as root)" >&2
 [ -n "$look" ] || echo "${runs# }"

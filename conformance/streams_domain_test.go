@@ -42,6 +42,7 @@ func inDomain(t *testing.T, c *cluster, node int, domain string) jetstream.JetSt
 // TestStreamsBesideStreams: clients of every server use streams on both kinds of servers. The streams have the same
 // names.
 func TestStreamsBesideStreams(t *testing.T) {
+	long(t, "it starts two clusters of six servers")
 	if *real || *update {
 		t.Skip("it is about streams of Dunlin")
 	}
@@ -64,6 +65,7 @@ func TestStreamsBesideStreams(t *testing.T) {
 // TestStreamsMoveInCluster moves a stream from nats-server to Dunlin, with a mirror over a leaf node connection, while
 // clients publish, read and acknowledge.
 func TestStreamsMoveInCluster(t *testing.T) {
+	long(t, "it migrates a cluster under load")
 	t.Parallel()
 	if *real || *update {
 		t.Skip("it is about streams of Dunlin")

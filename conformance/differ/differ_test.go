@@ -12,7 +12,7 @@ import (
 )
 
 var (
-	cases  = flag.Uint64("differ-cases", 200, "play so many fixed cases of streams, and a quarter as many configurations")
+	cases  = flag.Uint64("differ-cases", 400, "play so many fixed cases of streams, and a quarter as many configurations")
 	length = flag.Duration("differ", 0, "look for differences for so long, with new seeds; 0 plays the fixed ones")
 	first  = flag.Uint64("differ-seed", 0, "play only the case of this seed; with -differ, those from there on")
 )
@@ -39,6 +39,9 @@ func TestSeedsRepeat(t *testing.T) {
 // differ runs cases for the given number of seeds, or for those set by the flags.
 func differ(t *testing.T, seeds uint64, play func(*Run) (Result, error)) {
 	t.Parallel()
+	if testing.Short() {
+		seeds /= 5
+	}
 	ctx := context.Background()
 	reference, err := target.Reference(ctx)
 	if err != nil {
