@@ -102,7 +102,8 @@ func connect(t *testing.T, servers ...string) *nats.Conn {
 	return nc
 }
 
-// busy starts clients that send requests and messages. end stops them and checks that none was lost.
+// busy starts clients that send requests and messages. end stops them and checks that none was lost. They use
+// all the CPU that they get, so a test that calls busy does not run in parallel with others.
 func busy(t *testing.T, servers []*server.Server) (end func()) {
 	t.Helper()
 	ctx, stop := context.WithCancel(t.Context())
@@ -176,7 +177,6 @@ func busy(t *testing.T, servers []*server.Server) (end func()) {
 // request or message is lost.
 func TestClientsSpreadToNewServers(t *testing.T) {
 	short.Skip(t, "it keeps clients busy for half a minute")
-	t.Parallel()
 	var g grown
 	for range 3 {
 		g.add(t, -1)
@@ -192,7 +192,6 @@ func TestClientsSpreadToNewServers(t *testing.T) {
 // TestClientsComeBackAfterARestart: a server that has restarted gets its share of the clients again.
 func TestClientsComeBackAfterARestart(t *testing.T) {
 	short.Skip(t, "it keeps clients busy for half a minute")
-	t.Parallel()
 	var g grown
 	for range 3 {
 		g.add(t, -1)
