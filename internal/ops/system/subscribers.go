@@ -27,9 +27,9 @@ type inboxes struct {
 	waiting map[string]chan []byte
 }
 
-// serveSubscribers subscribes to the requests that count the subscribers of a subject: one for people, for which this
-// server asks all servers, and the one that it sends to them.
-func (s *System) serveSubscribers() {
+// openInboxes subscribes to the answers that ask waits for. New calls it, because connections to other servers are up
+// before Start, and an account that they name may have to be looked up.
+func (s *System) openInboxes() {
 	s.inboxes.waiting = make(map[string]chan []byte)
 	s.events.Subscribe("$SYS._INBOX."+s.id+".*", "", func(m *local.Msg) {
 		s.inboxes.mu.Lock()
@@ -42,6 +42,11 @@ func (s *System) serveSubscribers() {
 			}
 		}
 	})
+}
+
+// serveSubscribers subscribes to the requests that count the subscribers of a subject: one for people, for which this
+// server asks all servers, and the one that it sends to them.
+func (s *System) serveSubscribers() {
 	s.long.Subscribe("$SYS.REQ.ACCOUNT.NSUBS", "", s.countHere)
 	s.slow.SubscribeHere("$SYS.DEBUG.SUBSCRIBERS", s.countAll)
 }

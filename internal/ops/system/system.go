@@ -82,7 +82,7 @@ type System struct {
 	past       past
 }
 
-// New returns a System that does nothing until Start.
+// New returns a System that publishes and answers nothing by itself until Start.
 func New(c Config) *System {
 	s := &System{Config: c, id: c.Host.ServerInfo().ID}
 	s.events, s.long, s.slow, s.accounts, s.claims = s.newClient(), s.newClient(), s.newClient(), s.newClient(), s.newClient()
@@ -93,6 +93,7 @@ func New(c Config) *System {
 	s.due.conns = make(map[*account.Account]struct{})
 	s.peers.byID = make(map[string]*peer)
 	s.peers.limited = make(map[*account.Account]*local.Subscription)
+	s.openInboxes()
 	return s
 }
 
