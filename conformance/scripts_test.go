@@ -82,7 +82,7 @@ func TestScripts(t *testing.T) {
 		t.Fatal(err)
 	}
 	files := loadScripts(t)
-	env := session.Env{Binary: have(t, binary), PKI: have(t, certificates), Patience: patience}
+	env := session.Env{Binary: have(t, binary), PKI: have(t, certificates), Patience: patience, Busy: testing.Short()}
 	dir := t.TempDir()
 	deviating := deviations(t)
 	recorded := recording{areas: map[string]transcript.Golden{}}

@@ -22,6 +22,8 @@ type Env struct {
 	Binary   target.Binary
 	PKI      *pki.Set
 	Patience time.Duration // for each step; a few seconds
+	// Busy says that the machine may be slow. A connection then has until Patience to close, whatever its step's before is.
+	Busy bool
 }
 
 // Result is the result of a conversation.

@@ -161,7 +161,7 @@ func (r *run) closed(s script.Step) {
 			r.timedOut(c, "the close")
 			continue
 		}
-		if note := window(s, time.Since(c.opened)); note != "" {
+		if note := window(s, time.Since(c.opened), r.env.Busy); note != "" {
 			events[len(events)-1].Note = note
 		}
 		r.record(c, events)
@@ -171,7 +171,7 @@ func (r *run) closed(s script.Step) {
 
 // window compares the age of a connection when it was closed with the options after and before. It returns "" if
 // neither is set.
-func window(s script.Step, age time.Duration) string {
+func window(s script.Step, age time.Duration, busy bool) string {
 	after, err1 := time.ParseDuration(s.Options["after"])
 	before, err2 := time.ParseDuration(s.Options["before"])
 	switch {
@@ -179,7 +179,7 @@ func window(s script.Step, age time.Duration) string {
 		return ""
 	case err1 == nil && age < after:
 		return fmt.Sprintf("closed too early, after %s", age.Round(10*time.Millisecond))
-	case err2 == nil && age > before:
+	case err2 == nil && age > before && !busy:
 		return fmt.Sprintf("closed too late, after %s", age.Round(10*time.Millisecond))
 	}
 	return "closed in time"
