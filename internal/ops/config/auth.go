@@ -203,6 +203,7 @@ func (r *reader) finish() {
 	if r.auth != nil && r.auth.callout != nil {
 		r.callout(r.auth.callout)
 	}
+	r.checkDefaultDomains()
 }
 
 // callout checks what the service decides about.

@@ -2,6 +2,7 @@ package config
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -167,6 +168,19 @@ func setDefaultDomains(_ *reader, o *Options, v *conflang.Value) {
 	o.DefaultDomains = make(map[string]string, v.Map.Len())
 	for _, e := range v.Map.Entries() {
 		o.DefaultDomains[e.Key] = e.Value.Str
+	}
+}
+
+// checkDefaultDomains warns of entries in default_js_domain whose account is not defined. In operator mode, accounts
+// are not known in advance.
+func (r *reader) checkDefaultDomains() {
+	if r.o.Operator.On() {
+		return
+	}
+	for _, name := range slices.Sorted(maps.Keys(r.o.DefaultDomains)) {
+		if name != GlobalAccount && r.accountNamed(name) == nil {
+			r.warn(r.o.places["default_js_domain"], "default_js_domain has no effect for the account %q, which is not defined; expected a key in accounts", name)
+		}
 	}
 }
 
