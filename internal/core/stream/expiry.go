@@ -173,6 +173,7 @@ func (m *Machine) expire() error {
 // ring does what a timer was set for, if its message still exists.
 func (m *Machine) ring(t timer) error {
 	if t.seq&timerSchedule != 0 {
+		m.out.Expired = true // the schedule may end, and its message may displace others
 		return m.produce(t.seq &^ timerSchedule)
 	}
 	return m.expireOne(t.seq)
@@ -186,6 +187,7 @@ func purgesKey(header []byte) bool {
 
 // expireOne removes a message, and writes a marker if its subject has no other message.
 func (m *Machine) expireOne(seq uint64) error {
+	m.out.Expired = true
 	m.consumers.Expiring(seq)
 	var subject []byte
 	if m.config.DeleteMarkerTTL > 0 {

@@ -42,6 +42,7 @@ type Republish struct {
 type Outcome struct {
 	Results   []Result // one for each message or batch, otherwise one
 	Republish []Republish
+	Expired   bool // time limits or schedules were due first, and may have removed messages
 }
 
 // Machine executes a stream's commands on its store.
@@ -93,7 +94,7 @@ func (m *Machine) Apply(command []byte) (*Outcome, error) {
 	m.now = max(m.now, int64(binary.LittleEndian.Uint64(command[2:])))
 	m.time = m.now
 	m.out.Results, m.out.Republish = m.out.Results[:0], m.out.Republish[:0]
-	m.scratch = m.scratch[:0]
+	m.scratch, m.out.Expired = m.scratch[:0], false
 	if err := m.expire(); err != nil {
 		return nil, err
 	}

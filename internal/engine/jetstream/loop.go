@@ -287,7 +287,7 @@ func (s *Stream) apply(c *commit) (*stream.Outcome, error) {
 	s.measure()
 	if l := s.leader; l != nil && len(c.body) > 0 {
 		l.stored(last)
-		if kind := stream.Kind(c.body[1]); kind != stream.KindConsumer {
+		if kind := stream.Kind(c.body[1]); kind != stream.KindConsumer || out.Expired {
 			l.removed(first, removals, kind == stream.KindPurge)
 		}
 	}
