@@ -1,6 +1,7 @@
 package consumer
 
 import (
+	"math"
 	"slices"
 	"time"
 
@@ -176,11 +177,17 @@ func (d *Dispatch) recall(s *State, m Messages, now int64) {
 
 func (d *Dispatch) ackWait(count uint32) time.Duration { return ackWait(d.config, count) }
 
+// ackWait returns how long a client has to acknowledge a message that was delivered count times. As in nats-server, a
+// backoff that begins with 0 sets no time limit; otherwise every message would be repeated before it could be processed.
 func ackWait(c *jsapi.ConsumerConfig, count uint32) time.Duration {
-	if steps := c.BackOff; len(steps) > 0 {
+	switch steps := c.BackOff; {
+	case len(steps) == 0:
+		return c.AckWait
+	case steps[0] == 0:
+		return math.MaxInt64
+	default:
 		return steps[min(int(count), len(steps))-1]
 	}
-	return c.AckWait
 }
 
 // Hungry reports whether some client could receive a new message.

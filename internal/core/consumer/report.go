@@ -81,6 +81,9 @@ func asRanges(r ranges, seqs []uint64) ranges {
 	return r
 }
 
+// AckFloor is the stream sequence up to which everything is settled, whether or not that has been reported.
+func (d *Dispatch) AckFloor() uint64 { return d.floor().Stream }
+
 // floor is the position up to which everything is settled.
 func (d *Dispatch) floor() Mark {
 	if d.flight.live == 0 && !d.flight.held {

@@ -115,7 +115,7 @@ func (d *Dispatch) refusal(p *jsapi.PullRequest) string {
 		return badRequest + "Not a Overflow Priority consumer"
 	case p.Priority < 0 || p.Priority > priorityMax:
 		return badRequest + "Priority must be between 0 and " + strconv.Itoa(priorityMax)
-	case c.PriorityPolicy == jsapi.PriorityNone:
+	case c.PriorityPolicy == jsapi.PriorityNone, p.Bare:
 		return ""
 	case p.Group == "":
 		return badRequest + "Priority Group missing"

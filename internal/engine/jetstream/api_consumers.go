@@ -94,10 +94,7 @@ func (r *request) setConsumer(s *Stream, q *jsapi.CreateConsumerRequest, unnamed
 	case old == nil:
 		refused = jsapi.CheckConsumer(c, scope)
 	case q.Action == jsapi.CreateOnly:
-		refused = jsapi.CheckConsumer(c, scope)
-		if refused == nil && !jsapi.SameConsumer(c, old.Saved.Config.FitTo(scope.Stream)) {
-			refused = jsapi.ErrConsumerAlreadyExists
-		}
+		refused = jsapi.CheckConsumerAgain(c, old.Saved.Config, scope)
 	default:
 		scope.Bound = old.bound
 		refused = jsapi.CheckConsumerUpdate(c, old.Saved.Config, scope)
@@ -348,6 +345,9 @@ func (r *request) resetConsumer() {
 		if refused != nil {
 			r.fail(refused)
 			return
+		}
+		if q.Seq == 0 {
+			seq = max(seq, c.dispatch.AckFloor()+1) // the latest acknowledgements may not be in the log yet
 		}
 		command := replica.AppendState(replica.ConsumerCommand(s.now()), c.Name, consumer.AppendReset(nil, seq))
 		r.changeConsumer(s, c.Saved.Config, command, func(stream.Result) {

@@ -243,3 +243,14 @@ func TestCopiesOfWorkQueue(t *testing.T) {
 	w.api("CONSUMER.DELETE.Q.slow", "", nil)
 	w.wants("Q", "4 q.b 4")
 }
+
+// TestMirrorDropsExpectations: conditions that a publisher has set for the original stream are not mirrored.
+func TestMirrorDropsExpectations(t *testing.T) {
+	w := start(t, disk.NewMem())
+	defer w.stop()
+	w.api("STREAM.CREATE.O", `{"name":"O","subjects":["o"]}`, nil)
+	w.api("STREAM.CREATE.M", `{"name":"M","mirror":{"name":"O"}}`, nil)
+	w.publish("o", "Nats-Expected-Stream: O", "one")
+	w.publish("o", "Nats-Expected-Stream: O\r\nNote: Nats-Expected-Stream", "two")
+	w.wants("M", "1 o one", "2 o two Note: Nats-Expected-Stream")
+}

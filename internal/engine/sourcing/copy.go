@@ -3,6 +3,7 @@ package sourcing
 import (
 	"bytes"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -43,6 +44,9 @@ func (s *Source) copy(now int64, command []byte, q *Queue, m *message) []byte {
 	if !s.mirror {
 		q.header = s.appendHeader(q.header[:0], header, subj, from.StreamSeq)
 		header = q.header
+	} else if !s.config.External.Relayed() && hasInstructions(header) { // a migration copies messages exactly
+		q.header = appendMirrored(q.header[:0], header)
+		header = q.header
 	}
 	for _, t := range s.subjects {
 		if subject.Matches(subj, t.from) {
@@ -56,16 +60,29 @@ func (s *Source) copy(now int64, command []byte, q *Queue, m *message) []byte {
 	return stream.AddCopy(command, from.StreamSeq, from.Time, subj, header, q.text[m.head:m.body])
 }
 
-// notCopied are the prefixes of headers that were only meant for the other stream.
-var notCopied = []string{jsapi.HdrStreamSource + ":", "Nats-Expected-", "Nats-Batch-"}
+// instructions are the prefixes of headers that were only meant for the stream that the message was published to.
+var instructions = [][]byte{[]byte("Nats-Expected-"), []byte("Nats-Batch-")}
 
+func hasInstructions(header []byte) bool {
+	return slices.ContainsFunc(instructions, func(prefix []byte) bool { return bytes.Contains(header, prefix) })
+}
+
+func isInstruction(line []byte) bool {
+	return slices.ContainsFunc(instructions, func(prefix []byte) bool { return bytes.HasPrefix(line, prefix) })
+}
+
+// isNotCopied also drops the origin that an earlier stream has added.
 func isNotCopied(line []byte) bool {
-	for _, name := range notCopied {
-		if len(line) >= len(name) && string(line[:len(name)]) == name {
-			return true
-		}
+	return isInstruction(line) || bytes.HasPrefix(line, []byte(jsapi.HdrStreamSource+":"))
+}
+
+// appendMirrored appends a header without its instructions, or nothing if it has no other fields.
+func appendMirrored(dst, header []byte) []byte {
+	open := wire.OpenHeader(dst, header, isInstruction)
+	if string(open[len(dst):]) == "NATS/1.0\r\n" {
+		return open[:len(dst)]
 	}
-	return false
+	return append(open, "\r\n"...)
 }
 
 // appendHeader appends the header of a message, including where it was copied from.

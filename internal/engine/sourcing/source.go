@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
-	"strings"
 	"time"
 
 	"dunlin/internal/core/mapping"
@@ -99,7 +98,7 @@ const (
 func New(to *Target, config *jsapi.StreamSource, mirror bool) (*Source, error) {
 	s := &Source{to: to, config: config, text: string(jsapi.Encode(config)), mirror: mirror, due: to.Now()}
 	if !mirror {
-		s.key = keyOf(config)
+		s.key = config.Key()
 	}
 	for _, t := range config.SubjectTransforms {
 		as := transform{from: orAll(t.Source)}
@@ -112,25 +111,6 @@ func New(to *Target, config *jsapi.StreamSource, mirror bool) (*Source, error) {
 		s.subjects = append(s.subjects, as)
 	}
 	return s, nil
-}
-
-// keyOf distinguishes the sources of a stream. The header of copied messages contains its parts.
-func keyOf(c *jsapi.StreamSource) string {
-	name, filters, destinations := c.Name, orAll(c.FilterSubject), ">"
-	if c.External != nil {
-		name += ":" + jsapi.Hash(c.External.APIPrefix)
-	}
-	if c.Consumer != nil {
-		name += ":C=" + jsapi.Hash(c.Consumer.Name)
-	}
-	if len(c.SubjectTransforms) > 0 {
-		var from, to []string
-		for _, t := range c.SubjectTransforms {
-			from, to = append(from, orAll(t.Source)), append(to, orAll(t.Destination))
-		}
-		filters, destinations = strings.Join(from, "\f"), strings.Join(to, "\f")
-	}
-	return name + " " + filters + " " + destinations
 }
 
 func orAll(subj string) string {

@@ -3,7 +3,6 @@ package jsapi
 import (
 	"errors"
 	"iter"
-	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -76,21 +75,40 @@ type consumerRule func(*ConsumerConfig, *ConsumerScope) *Error
 // consumerRules are in the order in which nats-server checks them.
 var consumerRules = []consumerRule{
 	consumerMinus, consumerDefaults, consumerLimits, consumerName, consumerReplicas, consumerTexts, ackTimes, ackByFlowControl,
-	pushOnly, pullOnly, deliverPolicy, consumerFilters, sampling, priorityGroups, onWorkQueue, orderBy, deadLetter,
+	pushOnly, pullOnly, deliverPolicy, consumerFilters, sampling, priorityGroups, pullOnWorkQueue, orderBy, deadLetter,
 }
 
 // CheckConsumer sets the defaults of a new consumer and reports the first rule that it breaks.
 func CheckConsumer(c *ConsumerConfig, scope *ConsumerScope) *Error {
+	if err := fillConsumer(c, scope); err != nil {
+		return err
+	}
+	return first(consumerCount(c, scope), onWorkQueue(c, scope))
+}
+
+// CheckConsumerAgain does the same for a request to create a consumer that exists, as old. It must ask for the same.
+func CheckConsumerAgain(c, old *ConsumerConfig, scope *ConsumerScope) *Error {
+	if err := fillConsumer(c, scope); err != nil {
+		return err
+	}
+	if !SameConsumer(c, old.FitTo(scope.Stream)) {
+		return ErrConsumerAlreadyExists
+	}
+	return nil
+}
+
+// fillConsumer applies the rules and defaults of a create request that do not depend on other consumers.
+func fillConsumer(c *ConsumerConfig, scope *ConsumerScope) *Error {
 	if err := applyConsumerRules(c, scope); err != nil {
 		return err
 	}
 	if c.InactiveThreshold == 0 && c.Durable == "" {
 		c.InactiveThreshold = inactiveDefault
 	}
-	return consumerCount(c, scope)
+	return nil
 }
 
-// CheckConsumerUpdate does the same for c, which is to replace old. An update cannot change the pause, not even by
+// CheckConsumerUpdate is CheckConsumer for c, which is to replace old. An update cannot change the pause, not even by
 // omitting it.
 func CheckConsumerUpdate(c, old *ConsumerConfig, scope *ConsumerScope) *Error {
 	if c.PauseUntil = old.PauseUntil; c.PauseUntil != nil {
@@ -109,7 +127,7 @@ func CheckConsumerUpdate(c, old *ConsumerConfig, scope *ConsumerScope) *Error {
 	if c.InactiveThreshold == 0 && old.Durable == "" && old.InactiveThreshold > 0 {
 		c.InactiveThreshold = inactiveDefault // it was created without a durable name
 	}
-	return nil
+	return onWorkQueue(c, scope)
 }
 
 func applyConsumerRules(c *ConsumerConfig, scope *ConsumerScope) *Error {
@@ -127,7 +145,7 @@ func SameConsumer(a, b *ConsumerConfig) bool {
 	x, y := *a, *b
 	x.PauseUntil, y.PauseUntil = nil, nil
 	x.Metadata, y.Metadata = ownMetadata(a.Metadata), ownMetadata(b.Metadata)
-	return reflect.DeepEqual(x, y)
+	return sameStored(&x, &y)
 }
 
 // consumerMinus replaces negative numbers by the defaults.
@@ -452,6 +470,14 @@ func priorityGroups(c *ConsumerConfig, _ *ConsumerScope) *Error {
 // Copies reports whether the consumer belongs to a mirror or source.
 func (c *ConsumerConfig) Copies() bool { return c.Direct || c.Sourcing }
 
+// pullOnWorkQueue refuses a pull consumer without acknowledgements, which would never remove its messages.
+func pullOnWorkQueue(c *ConsumerConfig, scope *ConsumerScope) *Error {
+	if scope.Stream.Retention == RetainWork && !c.Copies() && c.AckPolicy == AckNone && !c.Push() {
+		return ErrConsumerPullRequiresAck
+	}
+	return nil
+}
+
 // onWorkQueue ensures that each message of a work queue goes to only one consumer. Consumers of mirrors and sources do
 // not count, because they take no work from it.
 func onWorkQueue(c *ConsumerConfig, scope *ConsumerScope) *Error {
@@ -459,8 +485,6 @@ func onWorkQueue(c *ConsumerConfig, scope *ConsumerScope) *Error {
 		return nil
 	}
 	switch {
-	case c.AckPolicy == AckNone && !c.Push():
-		return ErrConsumerPullRequiresAck
 	case c.AckPolicy != AckExplicit && c.AckPolicy != AckFlowControl:
 		return ErrConsumerWQRequiresExplicitAck
 	case c.DeliverPolicy != DeliverAll:
@@ -495,12 +519,12 @@ func consumerCount(c *ConsumerConfig, scope *ConsumerScope) *Error {
 	if most <= 0 {
 		most = scope.ConsumersUsual
 	}
-	if most <= 0 || scope.Others == nil {
+	if most <= 0 || scope.Others == nil || c.Copies() {
 		return nil
 	}
 	n := 0
 	for other := range scope.Others {
-		if !other.Direct && other.Name != c.Name {
+		if !other.Copies() && other.Name != c.Name {
 			n++
 		}
 	}

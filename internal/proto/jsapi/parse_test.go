@@ -134,11 +134,11 @@ func TestReplies(t *testing.T) {
 
 func TestPull(t *testing.T) {
 	for body, want := range map[string]PullRequest{
-		"":                        {Batch: 1},
-		"2":                       {Batch: 2},
-		"0":                       {Batch: 1},
-		"abc":                     {Batch: 1},
-		"99999999999999999999999": {Batch: 1},
+		"":                        {Batch: 1, Bare: true},
+		"2":                       {Batch: 2, Bare: true},
+		"0":                       {Batch: 1, Bare: true},
+		"abc":                     {Batch: 1, Bare: true},
+		"99999999999999999999999": {Batch: 1, Bare: true},
 		`{}`:                      {Batch: 1},
 		`{"batch":-1}`:            {Batch: 1},
 		`{"batch":5,"no_wait":true,"max_bytes":7,"expires":9,"idle_heartbeat":3,"unknown":1}`: {Batch: 5, NoWait: true, MaxBytes: 7, Expires: 9, Heartbeat: 3},

@@ -26,6 +26,7 @@ func ParsePull(body []byte) (PullRequest, error) {
 	if n, ok := number(body); ok && n > 0 && n <= 1<<31-1 {
 		r.Batch = int(n)
 	}
+	r.Bare = true
 	return r, nil
 }
 

@@ -124,4 +124,6 @@ type PullRequest struct {
 	MinAckPending int64         `json:"min_ack_pending,omitempty"`
 	ID            string        `json:"id,omitempty"` // of the pinned client
 	Priority      int           `json:"priority,omitempty"`
+	// Bare is set if the request was not JSON, and so could not name a group.
+	Bare bool `json:"-"`
 }

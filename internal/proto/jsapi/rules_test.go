@@ -112,11 +112,10 @@ func (a *account) consumer(call Call, address *Address, body []byte) (any, *Erro
 		err = ErrConsumerDoesNotExist
 	case old == nil:
 		err = CheckConsumer(&r.Config, scope)
+	case r.Action == CreateOnly:
+		err = CheckConsumerAgain(&r.Config, old, scope)
 	default:
 		err = CheckConsumerUpdate(&r.Config, old, scope)
-		if r.Action == CreateOnly && (err != nil || !SameConsumer(&r.Config, old)) {
-			err = ErrConsumerAlreadyExists
-		}
 	}
 	if err != nil {
 		return nil, err
@@ -273,6 +272,14 @@ func TestAccountLimits(t *testing.T) {
 	}
 	if err := CheckConsumer(&ConsumerConfig{Name: "c"}, few); err != ErrMaximumConsumersLimit {
 		t.Errorf("the third consumer: %v", err)
+	}
+	mirror := &ConsumerConfig{Name: "mirror", Sourcing: true}
+	if err := CheckConsumer(mirror, few); err != nil {
+		t.Errorf("the consumer of a mirror, beyond the limit: %v", err)
+	}
+	consumers["b"] = mirror
+	if err := CheckConsumer(&ConsumerConfig{Name: "c"}, few); err != nil {
+		t.Errorf("the second consumer, beside that of a mirror: %v", err)
 	}
 	if err := CheckConsumer(&ConsumerConfig{Name: "a", MaxAckPending: 100, AckPolicy: AckExplicit}, few); !errors.Is(err, ErrConsumerMaxPendingAckExcess) {
 		t.Errorf("too many unacknowledged: %v", err)

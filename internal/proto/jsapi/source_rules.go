@@ -1,9 +1,11 @@
 package jsapi
 
 import (
+	"cmp"
 	"fmt"
 	"reflect"
 	"slices"
+	"strings"
 
 	"dunlin/internal/proto/subject"
 )
@@ -44,15 +46,36 @@ func streamSources(c *StreamConfig, scope *StreamScope) *Error {
 		}
 		for _, before := range c.Sources[:i] {
 			switch {
-			case s.Name != before.Name || !reflect.DeepEqual(s.External, before.External):
-			case s.FilterSubject == before.FilterSubject && slices.Equal(s.SubjectTransforms, before.SubjectTransforms):
+			case s.Name != before.Name:
+			case s.Key() == before.Key():
 				return ErrSourceDuplicateDetected
+			case !reflect.DeepEqual(s.External, before.External):
 			case s.Consumer != nil && before.Consumer != nil && s.Consumer.Name == before.Consumer.Name:
 				return ErrSourceDurableConsumerDuplicateDetected
 			}
 		}
 	}
 	return nil
+}
+
+// Key distinguishes the sources of a stream, however they were written. The stream stores how far it has copied each
+// source under this key, and it appears in [HdrStreamSource], in nats-server's form.
+func (s *StreamSource) Key() string {
+	name, filters, destinations := s.Name, cmp.Or(s.FilterSubject, ">"), ">"
+	if s.External != nil {
+		name += ":" + Hash(s.External.APIPrefix)
+	}
+	if s.Consumer != nil {
+		name += ":C=" + Hash(s.Consumer.Name)
+	}
+	if len(s.SubjectTransforms) > 0 {
+		var from, to []string
+		for _, t := range s.SubjectTransforms {
+			from, to = append(from, cmp.Or(t.Source, ">")), append(to, cmp.Or(t.Destination, ">"))
+		}
+		filters, destinations = strings.Join(from, "\f"), strings.Join(to, "\f")
+	}
+	return name + " " + filters + " " + destinations
 }
 
 // copyErrors are the errors for mirrors or those for sources.

@@ -1,6 +1,7 @@
 package jsapi
 
 import (
+	"bytes"
 	"fmt"
 	"iter"
 	"reflect"
@@ -75,6 +76,11 @@ func CheckStreamUpdate(c, old *StreamConfig, scope *StreamScope) *Error {
 	if c.Sealed && !old.Sealed {
 		c.MaxAge, c.Discard, c.DenyDelete, c.DenyPurge, c.AllowRollup = 0, DiscardNew, true, true, false
 	}
+	if c.Mirror != nil {
+		if err := mirrorDirect(c, scope); err != nil {
+			return err
+		}
+	}
 	return streamAmongOthers(c, scope)
 }
 
@@ -96,8 +102,12 @@ func invalid(format string, args ...any) *Error {
 func SameStream(a, b *StreamConfig) bool {
 	x, y := *a, *b
 	x.Metadata, y.Metadata = ownMetadata(a.Metadata), ownMetadata(b.Metadata)
-	return reflect.DeepEqual(x, y)
+	return sameStored(&x, &y)
 }
+
+// sameStored reports whether two configurations are equal in the form in which they are stored, where an empty list is
+// the same as none.
+func sameStored(a, b any) bool { return bytes.Equal(Encode(a), Encode(b)) }
 
 // validName checks the name of a stream or consumer, which must be a single token.
 func validName(name string) bool {
