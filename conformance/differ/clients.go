@@ -59,7 +59,8 @@ func (c *clients) play(steps Case) ([]Difference, error) {
 		}
 		found := compare(steps[i].kind(), answers[theirs], answers[ours])
 		fresh := slices.DeleteFunc(slices.Clone(found), func(d Difference) bool { return known(c.known, d) != nil })
-		if len(fresh) > 0 {
+		if len(fresh) > 0 && !explained(c.known, steps[:i+1], found) {
+			fresh[0].Step = i
 			return fresh, nil
 		}
 		if len(found) > 0 {
@@ -182,7 +183,7 @@ func (s *site) collect() []any {
 				if err != nil {
 					break
 				}
-				got = append(got, fmt.Sprintf("%s: %s %s %s %q", l.label, moments(m.Subject), moments(m.Reply), show(answer(m)), m.Data))
+				got = append(got, describe(l.label, m))
 				if l.answers && m.Reply != "" {
 					answered = l.conn.Publish(m.Reply, []byte("answer")) == nil
 				}
@@ -208,4 +209,15 @@ func (s *site) errors() any {
 		}
 	}
 	return o
+}
+
+// describe returns a received message in the form in which it is compared. Of an event about a refused login, only the
+// client and the reason count: the rest describes the server.
+func describe(label string, m *nats.Msg) string {
+	a := answer(m).(object)
+	if event, ok := a["body"].(object); ok && m.Subject == "$SYS.ACCOUNT.CLIENT.AUTH.ERR" {
+		client, _ := event["client"].(object)
+		return fmt.Sprintf("%s: %s %v %v %v", label, m.Subject, client["acc"], client["user"], event["reason"])
+	}
+	return fmt.Sprintf("%s: %s %s %s %q", label, moments(m.Subject), moments(m.Reply), show(a), m.Data)
 }

@@ -20,6 +20,7 @@ type Difference struct {
 	Kind     string // of the step
 	Path     string // in the response; "" if one server refuses
 	Own, Ref string
+	Step     int // its index in the case; only set in the first difference
 }
 
 func (d Difference) String() string {
@@ -74,6 +75,9 @@ func masked(key string, v any) any {
 		for i, inner := range v {
 			v[i] = masked(key, inner)
 		}
+		if key == "consumers" { // those of mirrors and sources are sorted by names that differ
+			slices.SortStableFunc(v, func(a, b any) int { return strings.Compare(identity(a), identity(b)) })
+		}
 		if key == "sources" { // in nats-server, they have no fixed order
 			slices.SortFunc(v, func(a, b any) int { return strings.Compare(origin(a), origin(b)) })
 		}
@@ -103,6 +107,13 @@ func sortedHeader(block string) string {
 	}
 	slices.Sort(lines)
 	return strings.Join(lines, "|")
+}
+
+// identity returns the name of a consumer, after masking, and what it reads for whom.
+func identity(consumer any) string {
+	o, _ := consumer.(object)
+	config, _ := o["config"].(object)
+	return show([]any{o["name"], config["metadata"], config["filter_subject"], config["filter_subjects"], config["opt_start_seq"], config["opt_start_time"]})
 }
 
 // origin returns what a source copies, without its progress.

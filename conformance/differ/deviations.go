@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"sync/atomic"
 )
@@ -11,11 +12,12 @@ import (
 // Deviation is an accepted kind of difference.
 type Deviation struct {
 	pattern *regexp.Regexp
+	after   *regexp.Regexp // if set, the steps so far must match it
 	Reason  string
 	seen    atomic.Int64
 }
 
-// ReadDeviations reads lines of the form "PATTERN  # REASON".
+// ReadDeviations reads lines of the form "PATTERN  # REASON" or "PATTERN  after  STEPS  # REASON".
 func ReadDeviations(path string) ([]*Deviation, error) {
 	data, err := os.ReadFile(path)
 	if err != nil {
@@ -30,11 +32,15 @@ func ReadDeviations(path string) ([]*Deviation, error) {
 		if !ok || reason == "" {
 			return nil, fmt.Errorf("%s:%d: want PATTERN, two blanks, # and the reason", path, i+1)
 		}
-		re, err := regexp.Compile(strings.TrimSpace(pattern))
+		pattern, steps, conditional := strings.Cut(pattern, "  after  ")
+		dev := &Deviation{Reason: reason}
+		if dev.pattern, err = regexp.Compile(strings.TrimSpace(pattern)); err == nil && conditional {
+			dev.after, err = regexp.Compile(steps)
+		}
 		if err != nil {
 			return nil, fmt.Errorf("%s:%d: %w", path, i+1, err)
 		}
-		all = append(all, &Deviation{pattern: re, Reason: reason})
+		all = append(all, dev)
 	}
 	return all, nil
 }
@@ -43,10 +49,23 @@ func ReadDeviations(path string) ([]*Deviation, error) {
 func known(all []*Deviation, d Difference) *Deviation {
 	text := d.String()
 	for _, dev := range all {
-		if dev.pattern.MatchString(text) {
+		if dev.after == nil && dev.pattern.MatchString(text) {
 			dev.seen.Add(1)
 			return dev
 		}
 	}
 	return nil
+}
+
+// explained reports whether a deviation that depends on earlier steps matches one of the differences. The servers are
+// then in different states, which may cause the other differences.
+func explained(all []*Deviation, steps Case, found []Difference) bool {
+	for _, dev := range all {
+		matches := func(d Difference) bool { return dev.pattern.MatchString(d.String()) }
+		if dev.after != nil && slices.ContainsFunc(found, matches) && dev.after.MatchString(steps.String()) {
+			dev.seen.Add(1)
+			return true
+		}
+	}
+	return false
 }

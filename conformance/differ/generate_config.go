@@ -144,7 +144,10 @@ func (m *maker) readable(user string) string {
 	if len(allowed) == 0 || m.chance(30) {
 		return narrow[m.IntN(len(narrow))]
 	}
-	subject, _, _ := strings.Cut(allowed[m.IntN(len(allowed))], " ")
+	subject, _, queued := strings.Cut(allowed[m.IntN(len(allowed))], " ")
+	if queued && len(allowed) > 1 { // outside the queue group, it may be wider than another entry
+		return strings.NewReplacer("*", "1", ">", "1").Replace(subject)
+	}
 	return subject
 }
 

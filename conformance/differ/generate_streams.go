@@ -142,4 +142,7 @@ func (m *maker) send(verb, name string, config object) {
 		request["pedantic"] = true
 	}
 	m.add(Step{Subject: "$JS.API.STREAM." + verb + "." + name, Body: request})
+	if config["mirror"] != nil || config["sources"] != nil {
+		m.add(Step{Verb: look, Batch: 150}) // nothing shows when the consumer that copies has been created
+	}
 }

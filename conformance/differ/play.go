@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -37,18 +38,46 @@ func (p *player) hurry(on bool) {
 
 func (p *player) count() int { return p.compared }
 
-// play runs a case until the servers differ in an unknown way.
+// play runs a case until the servers differ in an unknown way. A stream with no_ack hides that only one server has
+// accepted a message, so such a case is repeated with acknowledgements, to see whether a known difference is the cause.
 func (p *player) play(c Case) ([]Difference, error) {
+	found, err := p.playOnce(c)
+	acknowledged, changed := withAcks(c)
+	if err != nil || len(found) == 0 || !changed {
+		return found, err
+	}
+	if _, err := p.playOnce(acknowledged); err != nil || p.apart {
+		return nil, err
+	}
+	return found, nil
+}
+
+// withAcks returns the case without no_ack in its streams.
+func withAcks(c Case) (_ Case, changed bool) {
+	c = slices.Clone(c)
+	for i, s := range c {
+		if body, ok := s.Body.(object); ok && body["no_ack"] == true {
+			c[i], changed = s.without([]string{"body", "no_ack"}), true
+		}
+	}
+	return c, changed
+}
+
+func (p *player) playOnce(c Case) ([]Difference, error) {
 	if err := p.clean(); err != nil {
 		return nil, err
 	}
 	for i := range c {
 		found := p.step(&c[i])
 		fresh, apart := p.sift(found)
+		if len(fresh) > 0 && explained(p.known, c[:i+1], found) {
+			fresh, apart = nil, true
+		}
 		if len(fresh) > 0 {
+			fresh[0].Step = i
 			return fresh, nil
 		}
-		if apart || p.apart {
+		if p.apart = p.apart || apart; p.apart {
 			return nil, nil // from here on, the servers are in different states
 		}
 		p.compared++
@@ -81,6 +110,7 @@ func (p *player) both(do func(side int, conn *nats.Conn) any) (ref, own any) {
 
 func (p *player) step(s *Step) []Difference {
 	if s.Verb == look {
+		time.Sleep(time.Duration(s.Batch) * time.Millisecond)
 		return p.settled()
 	}
 	ref, own := p.both(func(side int, conn *nats.Conn) any {

@@ -17,6 +17,7 @@ func shrink(p table, c Case) (Case, []Difference, error) {
 	if err != nil || len(found) == 0 {
 		return c, nil, err
 	}
+	c = c[:found[0].Step+1]
 	whole, first := c, found
 	p.hurry(true)
 	wanted, end := found[0].signature(), time.Now().Add(shrinkFor)
@@ -31,14 +32,19 @@ func shrink(p table, c Case) (Case, []Difference, error) {
 		if len(again) == 0 || again[0].signature() != wanted {
 			return false
 		}
-		c = smaller
+		c = smaller[:again[0].Step+1]
 		return true
 	}
-	for i := len(c) - 1; i >= 0; i-- {
-		same(slices.Delete(slices.Clone(c), i, i+1))
+	for _, size := range []int{6, 1} {
+		for end := len(c) - 1; end > 0; end = min(end, len(c)) - size {
+			same(withoutSteps(c, max(0, end-size), end))
+		}
 	}
-	for i := range c {
+	for i := 0; i < len(c); i++ {
 		for _, path := range c[i].parts() {
+			if i >= len(c) {
+				break
+			}
 			smaller := slices.Clone(c)
 			smaller[i] = c[i].without(path)
 			same(smaller)
@@ -52,6 +58,13 @@ func shrink(p table, c Case) (Case, []Difference, error) {
 		return whole, first, err
 	}
 	return c, found, err
+}
+
+// withoutSteps returns the case without some steps. Pauses stay, because the servers would otherwise race with the next
+// step, which gives other differences of the same kind.
+func withoutSteps(c Case, from, to int) Case {
+	pauses := slices.DeleteFunc(slices.Clone(c[from:to]), func(s Step) bool { return s.Verb != look || s.Batch == 0 })
+	return slices.Concat(c[:from], pauses, c[to:])
 }
 
 // parts returns the paths to everything in a step that can be removed. The last ones come first, so that the indexes of

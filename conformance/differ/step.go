@@ -16,7 +16,7 @@ type Step struct {
 	Header  map[string]string
 	Body    any // an object is sent as JSON, a string unchanged
 	Nth     int // which of the pulled messages is acknowledged
-	Batch   int // maximum number of messages for a pull
+	Batch   int // maximum number of messages for a pull; milliseconds to wait before a look
 	User    string
 	Queue   string
 	Answers bool // the subscriber answers requests
