@@ -330,11 +330,14 @@ func (d *Dispatch) deliver(now int64, m Messages, out Outlet) bool {
 // size is how much a delivery counts towards limits in bytes.
 func (d *Dispatch) size(c *candidate, delivery *jsapi.Delivery) int {
 	size := int(d.prefix) + delivery.Size()
-	if !d.config.HeadersOnly { // otherwise the body is not sent, and headers are small
-		size += c.Size
+	if d.config.HeadersOnly { // the message's own headers are not known here, and are usually small
+		return size + len(c.Subject) + len(sizeHeader)
 	}
-	return size
+	return size + c.Size
 }
+
+// sizeHeader is the shortest header of a message that is delivered without its body.
+const sizeHeader = "NATS/1.0\r\n" + jsapi.HdrMsgSize + ": 0\r\n\r\n"
 
 // onItsWay records a delivery.
 func (d *Dispatch) onItsWay(now int64, c *candidate) {

@@ -20,7 +20,7 @@ func pinOf(c *jsapi.ConsumerConfig, before *pin) *pin {
 	return &pin{}
 }
 
-// choosePinned finds a request of the pinned client. If no client is pinned, it pins the first one in the queue.
+// choosePinned finds a request of the pinned client. If no client is pinned, that is the first one in the queue.
 func (d *Dispatch) choosePinned(now int64, out Outlet) int {
 	p, w := d.pin, &d.waiting
 	for w.len() > 0 && w.at(0).pin != "" && w.at(0).pin != p.id {
@@ -30,17 +30,20 @@ func (d *Dispatch) choosePinned(now int64, out Outlet) int {
 	if w.len() == 0 {
 		return -1
 	}
-	if p.id == "" {
-		*p = pin{id: out.NewID(), since: now, until: jsapi.Later(now, d.config.PinnedTTL)}
-		r := w.take(0)
-		r.pin, r.level = p.id, 0
-		w.push(r)
-		out.Note(Event{Kind: Pinned, Text: p.id})
-	}
 	if w.at(0).pin != p.id {
 		return -1
 	}
 	return 0
+}
+
+// pinFirst pins the client of the first request. Call it only for a request that is about to get a message: a client
+// learns its id from that message, and a pin that nobody knows would block the consumer until it times out.
+func (d *Dispatch) pinFirst(now int64, out Outlet) {
+	*d.pin = pin{id: out.NewID(), since: now, until: jsapi.Later(now, d.config.PinnedTTL)}
+	r := d.waiting.take(0)
+	r.pin, r.level = d.pin.id, 0
+	d.waiting.push(r)
+	out.Note(Event{Kind: Pinned, Text: d.pin.id})
 }
 
 func (d *Dispatch) endPin(now int64, out Outlet) {

@@ -143,6 +143,14 @@ func (d *Dispatch) toRequest(now int64, c *candidate, delivery jsapi.Delivery, o
 			d.waiting.take(i)
 			continue
 		}
+		if d.pin != nil && d.pin.id == "" {
+			if out.Listens(r.reply) {
+				d.pinFirst(now, out)
+			} else {
+				d.waiting.take(i)
+			}
+			continue
+		}
 		if !out.Deliver(r.reply, c.holds, delivery, r.pin) {
 			d.waiting.take(i) // the client has left, and the request with it
 			continue
