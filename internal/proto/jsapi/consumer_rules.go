@@ -75,37 +75,37 @@ type consumerRule func(*ConsumerConfig, *ConsumerScope) *Error
 // consumerRules are in the order in which nats-server checks them.
 var consumerRules = []consumerRule{
 	consumerMinus, consumerDefaults, consumerLimits, consumerName, consumerReplicas, consumerTexts, ackTimes, ackByFlowControl,
-	pushOnly, pullOnly, deliverPolicy, consumerFilters, sampling, priorityGroups, pullOnWorkQueue, orderBy, deadLetter,
+	pushOnly, pullOnWorkQueue, pullOnly, deliverPolicy, consumerFilters, sampling, priorityGroups, orderBy, deadLetter,
 }
 
 // CheckConsumer sets the defaults of a new consumer and reports the first rule that it breaks.
 func CheckConsumer(c *ConsumerConfig, scope *ConsumerScope) *Error {
-	if err := fillConsumer(c, scope); err != nil {
-		return err
-	}
-	return first(consumerCount(c, scope), onWorkQueue(c, scope))
-}
-
-// CheckConsumerAgain does the same for a request to create a consumer that exists, as old. It must ask for the same.
-func CheckConsumerAgain(c, old *ConsumerConfig, scope *ConsumerScope) *Error {
-	if err := fillConsumer(c, scope); err != nil {
-		return err
-	}
-	if !SameConsumer(c, old.FitTo(scope.Stream)) {
-		return ErrConsumerAlreadyExists
-	}
-	return nil
-}
-
-// fillConsumer applies the rules and defaults of a create request that do not depend on other consumers.
-func fillConsumer(c *ConsumerConfig, scope *ConsumerScope) *Error {
 	if err := applyConsumerRules(c, scope); err != nil {
 		return err
 	}
 	if c.InactiveThreshold == 0 && c.Durable == "" {
 		c.InactiveThreshold = inactiveDefault
 	}
+	return first(consumerCount(c, scope), onWorkQueue(c, scope))
+}
+
+// CheckConsumerAgain does the same for a request to create a consumer that exists, as old. It must ask for the same.
+func CheckConsumerAgain(c, old *ConsumerConfig, scope *ConsumerScope) *Error {
+	if err := applyConsumerRules(c, scope); err != nil {
+		return err
+	}
+	keepEphemeral(c, old)
+	if !SameConsumer(c, old.FitTo(scope.Stream)) {
+		return ErrConsumerAlreadyExists
+	}
 	return nil
+}
+
+// keepEphemeral gives c the default inactive threshold if old, which it replaces, was created without a durable name.
+func keepEphemeral(c, old *ConsumerConfig) {
+	if c.InactiveThreshold == 0 && old.Durable == "" && old.InactiveThreshold > 0 {
+		c.InactiveThreshold = inactiveDefault
+	}
 }
 
 // CheckConsumerUpdate is CheckConsumer for c, which is to replace old. An update cannot change the pause, not even by
@@ -124,9 +124,7 @@ func CheckConsumerUpdate(c, old *ConsumerConfig, scope *ConsumerScope) *Error {
 	if text := consumerChange(c, old); text != "" {
 		return ErrConsumerCreate.With(text)
 	}
-	if c.InactiveThreshold == 0 && old.Durable == "" && old.InactiveThreshold > 0 {
-		c.InactiveThreshold = inactiveDefault // it was created without a durable name
-	}
+	keepEphemeral(c, old)
 	return onWorkQueue(c, scope)
 }
 
@@ -360,7 +358,7 @@ func pushOnly(c *ConsumerConfig, scope *ConsumerScope) *Error {
 		return ErrConsumerWithFlowControlNeedsHeartbeats
 	case c.Direct && c.Durable != "":
 		return ErrConsumerDirectRequiresEphemeral
-	case len(c.PriorityGroups) > 0 || c.PriorityPolicy != PriorityNone:
+	case c.PriorityPolicy != PriorityNone:
 		return ErrConsumerPushWithPriorityGroup
 	}
 	return nil
@@ -449,10 +447,10 @@ func sampling(c *ConsumerConfig, _ *ConsumerScope) *Error {
 
 func priorityGroups(c *ConsumerConfig, _ *ConsumerScope) *Error {
 	switch {
-	case c.PriorityPolicy == PriorityNone && c.PinnedTTL > 0:
-		return ErrConsumerPinnedTTLWithoutPriorityPolicyNone
 	case c.PriorityPolicy == PriorityNone && len(c.PriorityGroups) > 0:
 		return ErrConsumerPriorityGroupWithPolicyNone
+	case c.PriorityPolicy == PriorityNone && c.PinnedTTL > 0:
+		return ErrConsumerPinnedTTLWithoutPriorityPolicyNone
 	case c.PriorityPolicy != PriorityNone && len(c.PriorityGroups) == 0:
 		return ErrConsumerPriorityPolicyWithoutGroup
 	}

@@ -169,6 +169,7 @@ func TestDirectGet(t *testing.T) {
 		`{"last_by_subj":"a.1",` + start + `}`: StatusBadRequest, `{"seq":1,` + start + `}`: StatusBadRequest,
 		`{"seq":1,"next_by_subj":"a.1",` + start + `}`: StatusBadRequest, `{"multi_last":["a"],"last_by_subj":"a.1"}`: StatusBadRequest,
 		`{"multi_last":["a"],"next_by_subj":"a.1"}`: StatusBadRequest, `{"last_by_subj":"a.1","batch":2}`: StatusBadRequest,
+		`{"multi_last":["a"],"seq":1,` + start + `}`:                             StatusBadRequest,
 		`{"multi_last":["a"],"up_to_seq":5,"up_to_time":"2050-01-01T00:00:00Z"}`: StatusBadRequest,
 	} {
 		if _, got := ParseDirectGet(&Address{Call: DirectGet, Stream: "S"}, []byte(body)); got != want {

@@ -73,6 +73,9 @@ func CheckStreamUpdate(c, old *StreamConfig, scope *StreamScope) *Error {
 	if err := streamChange(c, old); err != nil {
 		return err
 	}
+	if c.AllowMsgCounter && c.AllowMsgTTL && !old.AllowMsgTTL { // switched on by subject_delete_marker_ttl
+		return invalid("counter stream cannot use message TTLs")
+	}
 	if c.Sealed && !old.Sealed {
 		c.MaxAge, c.Discard, c.DenyDelete, c.DenyPurge, c.AllowRollup = 0, DiscardNew, true, true, false
 	}
