@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -26,8 +27,24 @@ func (c *clients) hurry(bool) {}
 
 func (c *clients) count() int { return c.compared }
 
+// startsMax is how often a configuration is tried if only one server accepts it. nats-server reads accounts and
+// exports in a random order, and whether it allows an import can depend on that.
+const startsMax = 12
+
 // play starts both servers and lets clients of their accounts exchange messages.
-func (c *clients) play(steps Case) ([]Difference, error) {
+func (c *clients) play(steps Case) (found []Difference, err error) {
+	for range startsMax {
+		found, err = c.playOnce(steps)
+		if len(found) == 0 || !refusedImport.MatchString(found[0].String()) {
+			break
+		}
+	}
+	return found, err
+}
+
+var refusedImport = regexp.MustCompile(`forms a cycle|leads in a circle|import not authorized`)
+
+func (c *clients) playOnce(steps Case) ([]Difference, error) {
 	if len(steps) == 0 || steps[0].Verb != serve {
 		return nil, nil
 	}
@@ -183,6 +200,9 @@ func (s *site) collect() []any {
 				if err != nil {
 					break
 				}
+				if strings.HasPrefix(m.Subject, "$SYS.") && m.Subject != refusedLogin {
+					continue // each server sends the events of the system account at its own times
+				}
 				got = append(got, describe(l.label, m))
 				if l.answers && m.Reply != "" {
 					answered = l.conn.Publish(m.Reply, []byte("answer")) == nil
@@ -211,11 +231,13 @@ func (s *site) errors() any {
 	return o
 }
 
+const refusedLogin = "$SYS.ACCOUNT.CLIENT.AUTH.ERR"
+
 // describe returns a received message in the form in which it is compared. Of an event about a refused login, only the
 // client and the reason count: the rest describes the server.
 func describe(label string, m *nats.Msg) string {
 	a := answer(m).(object)
-	if event, ok := a["body"].(object); ok && m.Subject == "$SYS.ACCOUNT.CLIENT.AUTH.ERR" {
+	if event, ok := a["body"].(object); ok && m.Subject == refusedLogin {
 		client, _ := event["client"].(object)
 		return fmt.Sprintf("%s: %s %v %v %v", label, m.Subject, client["acc"], client["user"], event["reason"])
 	}

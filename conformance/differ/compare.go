@@ -85,6 +85,9 @@ func masked(key string, v any) any {
 		if data, err := base64.StdEncoding.DecodeString(v); key == "hdrs" && err == nil {
 			v = sortedHeader(string(data))
 		}
+		if key == "Nats-Stream-Source" {
+			v = withoutIdentity(v)
+		}
 		if t, err := time.Parse(time.RFC3339, v); key == "pause_until" && err == nil {
 			v = t.UTC().Format(time.RFC3339) // either server may keep the time zone
 		}
@@ -102,11 +105,16 @@ func sortedHeader(block string) string {
 	lines := strings.Split(strings.TrimSpace(block), "\r\n")
 	for i, line := range lines {
 		if lines[i] = strings.TrimSpace(line); strings.HasPrefix(line, "Nats-Stream-Source: ") {
-			lines[i] = line[:strings.LastIndexByte(line, ' ')] // ends with an id of the stream
+			lines[i] = withoutIdentity(line)
 		}
 	}
 	slices.Sort(lines)
 	return strings.Join(lines, "|")
+}
+
+// withoutIdentity removes the id of the stream from the end of a Nats-Stream-Source header.
+func withoutIdentity(source string) string {
+	return source[:max(0, strings.LastIndexByte(source, ' '))]
 }
 
 // identity returns the name of a consumer, after masking, and what it reads for whom.

@@ -54,6 +54,13 @@ func republish(m *maker) any {
 	return o
 }
 
+// copyTransform always has a source: without one, nats-server accepts the stream but may copy nothing.
+func copyTransform(m *maker) any {
+	o := part(field{"dest", one(targets...)})(m).(object)
+	o["src"] = pattern(m)
+	return o
+}
+
 func copySource(m *maker) any {
 	o := object{"name": "Z"}
 	if len(m.streams) > 0 { // nats-server may take a while to find a stream that is created later
@@ -63,7 +70,7 @@ func copySource(m *maker) any {
 		{"opt_start_seq", one(0, 1, 2, 5)},
 		{"opt_start_time", one(moment...)},
 		{"filter_subject", pattern},
-		{"subject_transforms", some(part(field{"src", pattern}, field{"dest", one(targets...)}))},
+		{"subject_transforms", some(copyTransform)},
 		{"external", one(object{"api": "$JS.X.API", "deliver": "d"}, object{"api": "$JS.X.API"}, object{"api": "$JS.API"}, object{"api": "x..y"})},
 	}, 2)
 	return o
@@ -135,6 +142,9 @@ func (m *maker) updateStream() {
 }
 
 func (m *maker) send(verb, name string, config object) {
+	if wanted, _ := config["subjects"].([]any); slices.Contains(wanted, any(">")) || slices.Contains(wanted, any("*.*")) {
+		delete(config, "no_ack") // the stream would store the requests and responses of the comparison itself
+	}
 	m.streams[name] = config
 	m.copies = m.copies || config["mirror"] != nil || config["sources"] != nil
 	request := copied(config)

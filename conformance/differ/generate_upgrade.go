@@ -60,7 +60,21 @@ func generateStored(seed uint64) Case {
 	for range 20 + m.IntN(60) {
 		m.store(config, zoned)
 	}
+	keepConsumers(m.steps)
 	return m.steps
+}
+
+// keepConsumers raises short inactive thresholds, including the default of an ephemeral consumer, which its updates
+// inherit. A consumer could otherwise expire between two looks at the server.
+func keepConsumers(steps Case) {
+	short := map[any]bool{}
+	for _, s := range steps {
+		request, _ := s.Body.(object)
+		config, ok := request["config"].(object)
+		if ok && (short[config["name"]] || config["durable_name"] == nil || config["inactive_threshold"] == minute) {
+			short[config["name"]], config["inactive_threshold"] = true, hour
+		}
+	}
 }
 
 // change changes a few fields, and others that they require.

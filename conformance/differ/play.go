@@ -4,7 +4,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -16,6 +18,7 @@ const (
 	pullWithin    = time.Second
 	settleWithin  = 2 * time.Second // for mirrors, sources and timers to finish
 	hurriedWithin = 300 * time.Millisecond
+	partsTries    = 200 // random selections of the parts of a request with more than two mistakes
 )
 
 // player runs cases on both servers, one after the other.
@@ -26,6 +29,7 @@ type player struct {
 	known    []*Deviation
 	settle   time.Duration
 	apart    bool // the servers have done different things
+	created  bool // the last step has created a stream
 	compared int  // identical responses
 }
 
@@ -77,12 +81,26 @@ func (p *player) playOnce(c Case) ([]Difference, error) {
 			fresh[0].Step = i
 			return fresh, nil
 		}
-		if p.apart = p.apart || apart; p.apart {
+		if p.apart = p.apart || apart || p.created && copiedBy(c[:i], &c[i]); p.apart {
 			return nil, nil // from here on, the servers are in different states
 		}
 		p.compared++
 	}
 	return nil, nil
+}
+
+// copiedBy reports whether earlier steps ask for a mirror or source of the stream that create names. Each server then
+// finds the new stream at its next attempt, which is at a different time.
+func copiedBy(earlier Case, create *Step) bool {
+	name := create.Subject[strings.LastIndexByte(create.Subject, '.')+1:]
+	return slices.ContainsFunc(earlier, func(s Step) bool {
+		config, _ := s.Body.(object)
+		sources, _ := config["sources"].([]any)
+		return slices.ContainsFunc(append(slices.Clip(sources), config["mirror"]), func(source any) bool {
+			o, _ := source.(object)
+			return o["name"] == name
+		})
+	})
 }
 
 // sift removes known differences. apart means that only one of the servers has carried out the request.
@@ -109,6 +127,7 @@ func (p *player) both(do func(side int, conn *nats.Conn) any) (ref, own any) {
 }
 
 func (p *player) step(s *Step) []Difference {
+	p.created = false
 	if s.Verb == look {
 		time.Sleep(time.Duration(s.Batch) * time.Millisecond)
 		return p.settled()
@@ -132,6 +151,7 @@ func (p *player) step(s *Step) []Difference {
 		if body, ok := reply["body"].(object); ok && body["config"] != nil {
 			delete(body, "mirror")
 			delete(body, "sources")
+			p.created = s.kind() == "STREAM.CREATE"
 		}
 	}
 	found := compare(s.kind(), ref, own)
@@ -145,7 +165,7 @@ func (p *player) step(s *Step) []Difference {
 // otherMistake reports whether both servers refuse a request with several mistakes but report different ones. To find
 // out, it removes parts of the request until both report the same mistake.
 func (p *player) otherMistake(s *Step, found []Difference) bool {
-	if len(found) != 1 || !found[0].refused() || s.Verb != ask {
+	if len(found) != 1 || !found[0].refused() || s.Verb != ask || known(p.known, found[0]) != nil {
 		return false
 	}
 	parts := s.parts()
@@ -161,6 +181,18 @@ func (p *player) otherMistake(s *Step, found []Difference) bool {
 			if fewer := less.without(other); p.agreed(&fewer, found[0]) {
 				return true
 			}
+		}
+	}
+	random := rand.New(rand.NewPCG(1, 1))
+	for range partsTries {
+		less := *s
+		for _, path := range parts {
+			if random.IntN(4) == 0 {
+				less = less.without(path)
+			}
+		}
+		if p.agreed(&less, found[0]) {
+			return true
 		}
 	}
 	return false

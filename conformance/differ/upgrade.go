@@ -30,6 +30,8 @@ type Upgrade struct {
 
 const (
 	playedAtOnce = 32
+	// keptMax is how many messages of a stream are read: all of them, so that every schedule is found and ended.
+	keptMax = 1000
 	// lapse is longer than anything that [generateStored] leaves unfinished.
 	lapse = 3 * time.Second
 )
@@ -88,7 +90,10 @@ func (u *Upgrade) Play(ctx context.Context, cases []Case) (found [][]Difference,
 		}
 		for i := range cases {
 			compared += len(before[i])
-			found[i] = append(found[i], slices.DeleteFunc(compare(what, before[i], after[i]), func(d Difference) bool { return known(u.Known, d) != nil })...)
+			differences := compare(what, before[i], after[i])
+			if !explained(u.Known, cases[i], differences) {
+				found[i] = append(found[i], slices.DeleteFunc(differences, func(d Difference) bool { return known(u.Known, d) != nil })...)
+			}
 		}
 	}
 	return found, compared, nil
@@ -211,18 +216,22 @@ func kept(conn *nats.Conn) object {
 			all[fmt.Sprint(name, " consumer ", c["name"])] = c
 		}
 		first, last := bounds(object{"body": info})
-		for seq := first; seq <= last && seq < first+seenMax; seq++ {
+		for seq := first; seq <= last && seq < first+keptMax; seq++ {
 			all[fmt.Sprintf("%s %d", name, seq)] = get("$JS.API.STREAM.MSG.GET."+name, fmt.Sprintf(`{"seq":%d}`, seq))
 		}
 	}
 	return all
 }
 
-// consumers omits those of mirrors and sources, which start again after a restart.
+// consumers omits those that do not outlive their server: those of mirrors and sources, which start again, and
+// ephemeral ones in memory without acknowledgements.
 func consumers(answer any) (list []object) {
 	all, _ := answer.(object)["consumers"].([]any)
 	for _, c := range all {
-		if name, _ := c.(object)["name"].(string); !strings.HasPrefix(name, "JS_") {
+		name, _ := c.(object)["name"].(string)
+		config, _ := c.(object)["config"].(object)
+		transient := config["mem_storage"] == true && config["ack_policy"] == "none" && config["durable_name"] == nil
+		if !strings.HasPrefix(name, "JS_") && !transient {
 			list = append(list, c.(object))
 		}
 	}
