@@ -1,7 +1,6 @@
 package consumer
 
 import (
-	"math"
 	"slices"
 	"time"
 
@@ -177,17 +176,18 @@ func (d *Dispatch) recall(s *State, m Messages, now int64) {
 
 func (d *Dispatch) ackWait(count uint32) time.Duration { return ackWait(d.config, count) }
 
-// ackWait returns how long a client has to acknowledge a message that was delivered count times. As in nats-server, a
-// backoff that begins with 0 sets no time limit; otherwise every message would be repeated before it could be processed.
+// ackWait returns how long a client has to acknowledge a message that was delivered count times. A backoff that begins
+// with 0 would repeat every message before it could be processed, so the first delivery then gets the default time.
 func ackWait(c *jsapi.ConsumerConfig, count uint32) time.Duration {
-	switch steps := c.BackOff; {
-	case len(steps) == 0:
+	steps := c.BackOff
+	if len(steps) == 0 {
 		return c.AckWait
-	case steps[0] == 0:
-		return math.MaxInt64
-	default:
-		return steps[min(int(count), len(steps))-1]
 	}
+	step := min(int(count), len(steps)) - 1
+	if step == 0 && steps[0] == 0 {
+		return jsapi.AckWaitDefault
+	}
+	return steps[step]
 }
 
 // Hungry reports whether some client could receive a new message.

@@ -346,8 +346,10 @@ func (r *request) resetConsumer() {
 			r.fail(refused)
 			return
 		}
-		if q.Seq == 0 {
-			seq = max(seq, c.dispatch.AckFloor()+1) // the latest acknowledgements may not be in the log yet
+		// The latest acknowledgements go into the log first. Otherwise their messages would stay in a work queue.
+		s.leader.reportNow(s.now())
+		if q.Seq == 0 && s.leader.delayed.command == nil {
+			seq = max(seq, c.dispatch.AckFloor()+1)
 		}
 		command := replica.AppendState(replica.ConsumerCommand(s.now()), c.Name, consumer.AppendReset(nil, seq))
 		r.changeConsumer(s, c.Saved.Config, command, func(stream.Result) {

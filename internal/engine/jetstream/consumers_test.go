@@ -1,11 +1,15 @@
 package jetstream_test
 
 import (
+	"fmt"
+	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"dunlin/internal/base/disk"
+	"dunlin/internal/engine/jetstream"
 	"dunlin/internal/proto/jsapi"
 )
 
@@ -59,4 +63,59 @@ func TestCreateAgainWithEmptyLists(t *testing.T) {
 		w = start(t, w.fs.Kill())
 	}
 	w.stop()
+}
+
+// TestTimesOutOfRange: a time that can be parsed but not stored is refused in every request.
+func TestTimesOutOfRange(t *testing.T) {
+	w := start(t, disk.NewMem())
+	defer w.stop()
+	w.api("STREAM.CREATE.S", `{"name":"S","subjects":["s"]}`, nil)
+	w.api("CONSUMER.CREATE.S.c", `{"stream_name":"S","config":{"durable_name":"c"}}`, nil)
+	for _, at := range []string{"2020-01-01T00:00:00+24:00", "0000-01-01T00:00:00+02:00", "9999-12-31T23:00:00-02:00"} {
+		for subject, body := range map[string]string{
+			"STREAM.CREATE.S":     `{"name":"S","sources":[{"name":"B","opt_start_time":%q}]}`,
+			"STREAM.RESTORE.R":    `{"config":{"name":"R","mirror":{"name":"B","opt_start_time":%q}},"state":{}}`,
+			"CONSUMER.CREATE.S.c": `{"stream_name":"S","config":{"durable_name":"c","deliver_policy":"by_start_time","opt_start_time":%q}}`,
+			"CONSUMER.CREATE.S.d": `{"stream_name":"S","config":{"durable_name":"d","pause_until":%q}}`,
+			"CONSUMER.PAUSE.S.c":  `{"pause_until":%q}`,
+		} {
+			if answer := w.call("$JS.API."+subject, fmt.Sprintf(body, at)); !strings.Contains(answer, "is out of range") {
+				t.Errorf("%s with %s: %s", subject, at, answer)
+			}
+		}
+	}
+}
+
+// TestResetReleasesAckedJobs: jobs that were acknowledged just before a reset still leave the work queue, although an
+// earlier report was still waiting for the disk.
+func TestResetReleasesAckedJobs(t *testing.T) {
+	gate := new(sync.RWMutex)
+	w := start(t, disk.NewMem(), func(o *jetstream.Options) { o.FS = slowDisk{o.FS, gate} })
+	defer w.stop()
+	w.api("STREAM.CREATE.S", `{"name":"S","subjects":["s"],"retention":"workqueue"}`, nil)
+	w.api("CONSUMER.CREATE.S.c", `{"stream_name":"S","config":{"durable_name":"c","ack_policy":"explicit"}}`, nil)
+	var acks []string
+	for range 3 {
+		w.call("s", "job")
+		reply, _, _ := strings.Cut(<-w.ask("$JS.API.CONSUMER.MSG.NEXT.S.c", ""), "\n")
+		acks = append(acks, reply)
+	}
+	gate.Lock()
+	open := sync.OnceFunc(gate.Unlock)
+	defer open()
+	for i, ack := range acks {
+		w.client.Request(ack, "", nil, nil)
+		w.until("the job is acknowledged", func() bool {
+			var info jsapi.ConsumerResponse
+			w.api("CONSUMER.INFO.S.c", "", &info)
+			return info.NumAckPending == len(acks)-1-i
+		})
+	}
+	reset := w.ask("$JS.API.CONSUMER.RESET.S.c", "")
+	w.info("S") // by now the reset has been proposed
+	open()
+	if answer := <-reset; !strings.Contains(answer, `"reset_seq":4`) {
+		t.Errorf("reset: %s", answer)
+	}
+	w.wants("S")
 }

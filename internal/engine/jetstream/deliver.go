@@ -64,7 +64,7 @@ func (l *leader) report(now int64) {
 		}
 		return
 	}
-	if l.reporting || len(l.telling) == 0 && len(l.confirms) == 0 {
+	if l.reporting > 0 || len(l.telling) == 0 && len(l.confirms) == 0 {
 		return
 	}
 	if len(l.confirms) == 0 && l.replica.Machine.Config().Retention == jsapi.RetainLimits {
@@ -98,6 +98,9 @@ func (l *leader) reportNow(now int64) {
 	}
 	clear(l.telling)
 	l.telling = l.telling[:0]
+	if len(command) == commandHead && l.reporting > 0 {
+		return // acknowledgements are confirmed once the pending report is durable
+	}
 	confirms := l.confirms
 	l.confirms = nil
 	if len(command) == commandHead {
@@ -115,7 +118,8 @@ func (l *leader) proposeReport(now int64, f flight) {
 		l.delayed, l.reportAt = f, now+reportAgain
 		return
 	}
-	l.delayed, l.reportAt, l.reporting = flight{}, 0, true
+	l.delayed, l.reportAt = flight{}, 0
+	l.reporting++
 	f.at, f.command = at, nil
 	l.flights = append(l.flights, f)
 }

@@ -38,7 +38,7 @@ type leader struct {
 	making   map[string]*making
 
 	telling   []*Consumer // those that have something to report
-	reporting bool        // a report is pending
+	reporting int         // how many reports are pending
 	reportAt  int64
 	delayed   flight // a report, with its command, for which the log had no space
 	confirms  []byte // reply subjects, each preceded by its length
@@ -155,7 +155,7 @@ func (s *Stream) follow(reason string, why *jsapi.Error) {
 // refuseFlights answers the clients that are waiting for the log. It may or may not still commit their commands.
 func (l *leader) refuseFlights(why *jsapi.Error) {
 	flights := l.flights
-	l.flights, l.batches, l.reporting, l.ticking, l.delayed = nil, 0, false, false, flight{}
+	l.flights, l.batches, l.reporting, l.ticking, l.delayed = nil, 0, 0, false, flight{}
 	for _, f := range flights {
 		switch {
 		case f.batch != nil:

@@ -138,7 +138,7 @@ func (l *leader) committed(c *commit) {
 		l.republish(out)
 	}
 	if f.report {
-		l.reporting = false
+		l.reporting = max(0, l.reporting-1) // a failed command has already reset it
 	}
 	l.confirm(f.confirms)
 	if f.after != nil {

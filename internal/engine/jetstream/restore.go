@@ -119,7 +119,9 @@ func (in *restoring) allowed() *jsapi.Error {
 			return jsapi.ErrStreamNameExistRestoreFailed
 		}
 	}
-	if err := jsapi.CheckStream(config, t.scope(false)); err != nil {
+	scope := t.scope(false)
+	scope.Restoring = true
+	if err := jsapi.CheckStream(config, scope); err != nil {
 		return err
 	}
 	if t.engine.meta() != nil {
@@ -350,7 +352,7 @@ func (in *restoring) end() error {
 // State implements archive.Handler.
 func (in *restoring) State(s *jsapi.StreamState) error {
 	in.found = s
-	return nil
+	return jsapi.CheckTimes(s)
 }
 
 // Message implements archive.Handler.
@@ -374,6 +376,9 @@ func (in *restoring) Consumer(c *archive.Consumer) error {
 	}
 	if config.Name != c.Name || config.Durable != "" && config.Durable != c.Name {
 		return fmt.Errorf("consumer %q has another name in its configuration", c.Name)
+	}
+	if err := jsapi.CheckTimes(config); err != nil {
+		return fmt.Errorf("consumer %q: %w", c.Name, err)
 	}
 	scope := &jsapi.ConsumerScope{
 		Stream: in.entry.Config, Clustered: in.tenant.engine.shared != nil,

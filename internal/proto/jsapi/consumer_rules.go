@@ -11,8 +11,10 @@ import (
 	"dunlin/internal/proto/subject"
 )
 
+// AckWaitDefault is how long a client has to acknowledge a message, unless its consumer sets a time.
+const AckWaitDefault = 30 * time.Second
+
 const (
-	ackWaitDefault     = 30 * time.Second
 	ackPendingDefault  = 1000
 	waitingDefault     = 512
 	inactiveDefault    = 5 * time.Second
@@ -183,7 +185,7 @@ func notNegative[T int | time.Duration](v *T, name string, scope *ConsumerScope)
 
 func consumerDefaults(c *ConsumerConfig, scope *ConsumerScope) *Error {
 	if c.AckWait == 0 && (c.AckPolicy == AckExplicit || c.AckPolicy == AckAll) {
-		c.AckWait = ackWaitDefault
+		c.AckWait = AckWaitDefault
 	}
 	if len(c.BackOff) > 0 && c.AckWait != c.BackOff[0] {
 		if err := scope.pedantic("first backoff value has to equal batch AckWait"); err != nil {
@@ -508,25 +510,27 @@ func overlap(a, b []string) bool {
 	})
 }
 
-// consumerCount ignores consumers of mirrors and sources, and c itself if it exists already.
+// consumerCount applies the limits on the number of consumers. Those of mirrors and sources do not count towards the
+// stream's. Since any client can claim to be one, the durable ones count towards the account's.
 func consumerCount(c *ConsumerConfig, scope *ConsumerScope) *Error {
-	most := scope.Stream.MaxConsumers
-	if scope.ConsumersMax > 0 && (most <= 0 || most > scope.ConsumersMax) {
-		most = scope.ConsumersMax
-	}
-	if most <= 0 {
-		most = scope.ConsumersUsual
-	}
-	if most <= 0 || scope.Others == nil || c.Copies() {
+	if scope.Others == nil {
 		return nil
 	}
-	n := 0
+	ofStream, ofAccount := 0, 0
 	for other := range scope.Others {
-		if !other.Copies() && other.Name != c.Name {
-			n++
+		if other.Name == c.Name || other.Direct {
+			continue
+		}
+		ofAccount++
+		if !other.Sourcing {
+			ofStream++
 		}
 	}
-	if n >= most {
+	limit := scope.Stream.MaxConsumers
+	if limit <= 0 && scope.ConsumersMax <= 0 {
+		limit = scope.ConsumersUsual
+	}
+	if limit > 0 && ofStream >= limit && !c.Copies() || scope.ConsumersMax > 0 && ofAccount >= scope.ConsumersMax {
 		return ErrMaximumConsumersLimit
 	}
 	return nil

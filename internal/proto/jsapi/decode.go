@@ -11,6 +11,16 @@ import (
 // Decode reads the body of a request. An empty body leaves into unchanged. If strict is set, which is the default for
 // servers, unknown fields are refused.
 func Decode(body []byte, into any, strict bool) *Error {
+	if err := decode(body, into, strict); err != nil {
+		return err
+	}
+	if err := CheckTimes(into); err != nil {
+		return ErrInvalidJSON.With(err)
+	}
+	return nil
+}
+
+func decode(body []byte, into any, strict bool) *Error {
 	if len(bytes.TrimSpace(body)) == 0 {
 		return nil
 	}
@@ -40,7 +50,7 @@ func Decode(body []byte, into any, strict bool) *Error {
 func Encode(v any) []byte {
 	text, err := json.Marshal(v)
 	if err != nil {
-		panic(err) // all types of the API can be encoded
+		panic(err) // all types of the API can be encoded, once their times have passed CheckTimes
 	}
 	return text
 }

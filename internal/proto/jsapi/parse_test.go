@@ -421,6 +421,7 @@ func FuzzAck(f *testing.F) {
 func FuzzConfig(f *testing.F) {
 	f.Add([]byte(`{"name":"S","subjects":["a.>"],"sources":[{"name":"B","subject_transforms":[{"src":"a","dest":"b"}]},null]}`))
 	f.Add([]byte(`{"stream_name":"S","config":{"durable_name":"d","backoff":[1,2],"filter_subjects":["a.*",""],"priority_groups":["A"]}}`))
+	f.Add([]byte(`{"stream_name":"S","config":{"name":"c","pause_until":"2020-01-01T00:00:00+24:00"}}`))
 	f.Fuzz(func(t *testing.T, text []byte) {
 		scope := &StreamScope{Transform: transforms}
 		var s StreamConfigRequest

@@ -274,8 +274,12 @@ func TestAccountLimits(t *testing.T) {
 		t.Errorf("the third consumer: %v", err)
 	}
 	mirror := &ConsumerConfig{Name: "mirror", Sourcing: true}
+	if err := CheckConsumer(mirror, few); err != ErrMaximumConsumersLimit {
+		t.Errorf("the consumer of a mirror, beyond the account's limit: %v", err)
+	}
+	stream.MaxConsumers, few.ConsumersMax = 2, 0
 	if err := CheckConsumer(mirror, few); err != nil {
-		t.Errorf("the consumer of a mirror, beyond the limit: %v", err)
+		t.Errorf("the consumer of a mirror, beyond the stream's limit: %v", err)
 	}
 	consumers["b"] = mirror
 	if err := CheckConsumer(&ConsumerConfig{Name: "c"}, few); err != nil {

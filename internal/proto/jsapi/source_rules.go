@@ -47,7 +47,7 @@ func streamSources(c *StreamConfig, scope *StreamScope) *Error {
 		for _, before := range c.Sources[:i] {
 			switch {
 			case s.Name != before.Name:
-			case s.Key() == before.Key():
+			case s.Key() == before.Key() && !scope.hasTwice(c.Name, s):
 				return ErrSourceDuplicateDetected
 			case !reflect.DeepEqual(s.External, before.External):
 			case s.Consumer != nil && before.Consumer != nil && s.Consumer.Name == before.Consumer.Name:
@@ -56,6 +56,20 @@ func streamSources(c *StreamConfig, scope *StreamScope) *Error {
 		}
 	}
 	return nil
+}
+
+// hasTwice reports whether a stream that exists, or is being restored, may keep two spellings of one source. Earlier
+// versions accepted them.
+func (s *StreamScope) hasTwice(stream string, source *StreamSource) bool {
+	same := 0
+	if old := s.stream(stream); old != nil {
+		for _, other := range old.Sources {
+			if other.Key() == source.Key() {
+				same++
+			}
+		}
+	}
+	return same > 1 || s.Restoring
 }
 
 // Key distinguishes the sources of a stream, however they were written. The stream stores how far it has copied each

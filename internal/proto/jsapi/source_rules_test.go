@@ -85,3 +85,22 @@ func TestMirrorWithEmptyTransforms(t *testing.T) {
 		t.Error("a new transform does not count as a change")
 	}
 }
+
+// TestSourceStoredTwice: a stream that already has two spellings of one source can still be updated and restored.
+func TestSourceStoredTwice(t *testing.T) {
+	twice := func() *StreamConfig {
+		return &StreamConfig{Name: "S", Sources: []*StreamSource{{Name: "O"}, {Name: "O", FilterSubject: ">"}}}
+	}
+	for name, c := range map[string]struct {
+		scope StreamScope
+		want  *Error
+	}{
+		"new":      {StreamScope{}, ErrSourceDuplicateDetected},
+		"existing": {StreamScope{Others: values(map[string]*StreamConfig{"S": twice()})}, nil},
+		"restored": {StreamScope{Restoring: true}, nil},
+	} {
+		if err := streamSources(twice(), &c.scope); err != c.want {
+			t.Errorf("%s: %v, want %v", name, err, c.want)
+		}
+	}
+}

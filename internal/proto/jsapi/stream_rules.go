@@ -27,6 +27,7 @@ type StreamScope struct {
 	Pedantic      bool           // refuse what would otherwise be corrected
 	Clustered     bool           // streams can have more than one replica
 	Beside        bool           // calls without a domain go to other servers, so a stream can copy from theirs
+	Restoring     bool           // the configuration comes from a backup
 	DuplicatesMax time.Duration  // of the server; 0: no limit
 	Limits        *AccountLimits // nil: none
 	// Others are the streams of the account, possibly including this one.
