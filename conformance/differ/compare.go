@@ -245,3 +245,16 @@ func show(v any) string {
 	}
 	return string(encoded(v))
 }
+
+// direction is "more: " or "fewer: " if both values are numbers and Dunlin's is the higher or the lower one.
+func (d Difference) direction() string {
+	own, ownErr := strconv.ParseUint(d.Own, 10, 64)
+	ref, refErr := strconv.ParseUint(d.Ref, 10, 64)
+	switch {
+	case ownErr != nil || refErr != nil:
+		return ""
+	case own > ref:
+		return "more: "
+	}
+	return "fewer: "
+}

@@ -61,7 +61,7 @@ func known(all []*Deviation, d Difference) *Deviation {
 // then in different states, which may cause the other differences.
 func explained(all []*Deviation, steps Case, found []Difference) bool {
 	for _, dev := range all {
-		matches := func(d Difference) bool { return dev.pattern.MatchString(d.String()) }
+		matches := func(d Difference) bool { return dev.pattern.MatchString(d.direction() + d.String()) }
 		if dev.after != nil && slices.ContainsFunc(found, matches) && dev.after.MatchString(steps.String()) {
 			dev.seen.Add(1)
 			return true

@@ -3,6 +3,7 @@ package differ
 import (
 	"maps"
 	"slices"
+	"strings"
 )
 
 // streamFields are the fields of a stream's configuration apart from its name and subjects.
@@ -142,8 +143,8 @@ func (m *maker) updateStream() {
 }
 
 func (m *maker) send(verb, name string, config object) {
-	if wanted, _ := config["subjects"].([]any); slices.Contains(wanted, any(">")) || slices.Contains(wanted, any("*.*")) {
-		delete(config, "no_ack") // the stream would store the requests and responses of the comparison itself
+	if wanted, _ := config["subjects"].([]any); slices.ContainsFunc(wanted, beginsWithWildcard) {
+		delete(config, "no_ack") // the stream could store the requests and responses of the comparison itself
 	}
 	m.streams[name] = config
 	m.copies = m.copies || config["mirror"] != nil || config["sources"] != nil
@@ -156,3 +157,5 @@ func (m *maker) send(verb, name string, config object) {
 		m.add(Step{Verb: look, Batch: 150}) // nothing shows when the consumer that copies has been created
 	}
 }
+
+func beginsWithWildcard(subject any) bool { return strings.IndexAny(subject.(string), "*>") == 0 }

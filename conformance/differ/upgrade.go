@@ -90,10 +90,9 @@ func (u *Upgrade) Play(ctx context.Context, cases []Case) (found [][]Difference,
 		}
 		for i := range cases {
 			compared += len(before[i])
-			differences := compare(what, before[i], after[i])
-			if !explained(u.Known, cases[i], differences) {
-				found[i] = append(found[i], slices.DeleteFunc(differences, func(d Difference) bool { return known(u.Known, d) != nil })...)
-			}
+			found[i] = append(found[i], slices.DeleteFunc(compare(what, before[i], after[i]), func(d Difference) bool {
+				return known(u.Known, d) != nil || explained(u.Known, cases[i], []Difference{d})
+			})...)
 		}
 	}
 	return found, compared, nil
