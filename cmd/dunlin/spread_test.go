@@ -221,7 +221,12 @@ func beClients(setting string) {
 	defer again.Stop()
 	late := time.Now().Add(patience)
 	for i := range all {
+		before := all[i].Stats().Reconnects
 		err := ask(0, i)
+		if errors.Is(err, nats.ErrTimeout) && all[i].Stats().Reconnects > before { // the request was on a route when it moved
+			late = time.Now().Add(patience)
+			err = ask(0, i)
+		}
 		for errors.Is(err, nats.ErrNoResponders) && time.Now().Before(late) { // an idle client may just be moving
 			<-again.C
 			err = ask(0, i)
