@@ -25,11 +25,11 @@ var handed struct {
 }
 
 // FreePort returns a TCP port on the loopback address that nobody is listening on, that this process has not returned
-// before, and that no other test run has just reserved.
+// recently, and that no other test run has just reserved.
 func FreePort() (int, error) {
 	handed.Lock()
 	defer handed.Unlock()
-	if handed.ports == nil {
+	if handed.ports == nil || len(handed.ports) > (portMax-portMin)*3/4 { // the recent ones are still claimed
 		handed.ports = map[int]bool{}
 	}
 	for range 1000 {
