@@ -35,7 +35,7 @@ func (d *departed) returns(c *client.Client) bool {
 }
 
 func originOf(c *client.Client) balance.Origin {
-	o := balance.Origin{IP: c.IP()}
+	o := balance.Origin{IP: c.IP(), Name: c.ConnectName()}
 	if id := c.Identity(); id != nil {
 		o.Account, o.User = id.Account, id.User
 	}

@@ -94,6 +94,7 @@ func connect(t *testing.T, servers ...string) *nats.Conn {
 	t.Helper()
 	o := nats.GetDefaultOptions()
 	o.Servers, o.NoRandomize, o.MaxReconnect = servers, true, -1
+	o.Name = nats.NewInbox() // any unique name: all clients share one address and user
 	nc, err := o.Connect()
 	if err != nil {
 		t.Fatal(err)

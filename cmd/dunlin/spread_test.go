@@ -275,6 +275,7 @@ func connectAll(urls []string, clients int, moves, away *atomic.Int64) ([]*nats.
 func connectOne(urls []string, i int, moves, away *atomic.Int64) (*nats.Conn, error) {
 	o := nats.GetDefaultOptions()
 	o.Url, o.MaxReconnect, o.Timeout = urls[i%len(urls)], -1, patience
+	o.Name = fmt.Sprint(os.Getpid(), "-", i) // they share one address and user
 	if i%2 == 0 {
 		o.Servers = urls
 	}

@@ -8,8 +8,9 @@ import (
 // backMax is how soon a client returns if no other server has accepted it.
 const backMax = 10 * time.Second
 
-// Origin is what stays the same about a client when it reconnects.
-type Origin struct{ Account, User, IP string }
+// Origin is what stays the same about a client when it reconnects. The more it distinguishes, the fewer clients that
+// arrive from other servers are mistaken for ones that have come back, and are then never moved.
+type Origin struct{ Account, User, IP, Name string }
 
 // Departures remembers clients that were recently sent to other servers. A client that comes back was probably refused
 // there, and some client libraries give up when the same server refuses them twice. The zero value is empty.

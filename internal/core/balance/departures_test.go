@@ -2,10 +2,11 @@ package balance
 
 import "testing"
 
-// TestDepartures: a client that comes back at once is recognised by its user and address. Later, it is forgotten.
+// TestDepartures: a client that comes back at once is recognised by its user, address and name. Later, it is
+// forgotten.
 func TestDepartures(t *testing.T) {
 	var d Departures
-	a, b := Origin{"A", "a", "192.0.2.1"}, Origin{"A", "b", "192.0.2.1"}
+	a, b := Origin{"A", "a", "192.0.2.1", "worker-1"}, Origin{"A", "a", "192.0.2.1", "worker-2"}
 	if d.Returns(start, a) {
 		t.Error("a client comes back that was never sent away")
 	}

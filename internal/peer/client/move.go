@@ -28,6 +28,14 @@ const (
 // ReachedAt is the address of this server to which the client has connected.
 func (c *Client) ReachedAt() net.Addr { return c.conn.NetConn().LocalAddr() }
 
+// ConnectName is the name that the client has given itself, "" if it has none.
+func (c *Client) ConnectName() string {
+	if o := c.opts.Load(); o != nil {
+		return o.Name
+	}
+	return ""
+}
+
 // Movable reports since when the client has been idle, in ns since 1970, and whether it can move now: its library knows
 // how to reconnect elsewhere, it sends nothing, and it neither waits for a reply nor owes one. Any message that it has
 // received counts as the reply.
