@@ -77,8 +77,13 @@ func TestWhatWaitsForASlowDisk(t *testing.T) {
 				if !w.client.Request(c.subject, c.reply, nil, []byte(c.body)) {
 					t.Fatal("the client takes no more")
 				}
-				if i%100 == 0 {
+				if i%100 == 0 || i == many-1 {
 					w.call("$JS.API.STREAM.NAMES", "")
+				}
+				// The first report holds one acknowledgement, and none is left in the inbox: each could hold as many again.
+				if c.atOnce == 0 && (i == 0 || i == many-1) {
+					other.api("STREAM.INFO.S", "", nil)
+					other.api("STREAM.INFO.S", "", nil)
 				}
 			}
 			testkit.Eventually(t, "answers at once", func() bool { return int(answers.Load()) >= c.atOnce })
