@@ -65,7 +65,8 @@ func generateStored(seed uint64) Case {
 }
 
 // keepConsumers raises short inactive thresholds, including the default of an ephemeral consumer, which its updates
-// inherit. A consumer could otherwise expire between two looks at the server.
+// inherit. A consumer could otherwise expire between two looks at the server. Ephemeral consumers in memory may end with
+// their server, so they expire before the first look, and release the messages that were kept for them.
 func keepConsumers(steps Case) {
 	short := map[any]bool{}
 	for _, s := range steps {
@@ -73,6 +74,9 @@ func keepConsumers(steps Case) {
 		config, ok := request["config"].(object)
 		if ok && (short[config["name"]] || config["durable_name"] == nil || config["inactive_threshold"] == minute) {
 			short[config["name"]], config["inactive_threshold"] = true, hour
+		}
+		if ok && config["mem_storage"] == true && config["durable_name"] == nil {
+			config["inactive_threshold"] = second
 		}
 	}
 }

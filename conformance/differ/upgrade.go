@@ -222,15 +222,11 @@ func kept(conn *nats.Conn) object {
 	return all
 }
 
-// consumers omits those that do not outlive their server: those of mirrors and sources, which start again, and
-// ephemeral ones in memory without acknowledgements.
+// consumers omits those of mirrors and sources, which start again after a restart.
 func consumers(answer any) (list []object) {
 	all, _ := answer.(object)["consumers"].([]any)
 	for _, c := range all {
-		name, _ := c.(object)["name"].(string)
-		config, _ := c.(object)["config"].(object)
-		transient := config["mem_storage"] == true && config["ack_policy"] == "none" && config["durable_name"] == nil
-		if !strings.HasPrefix(name, "JS_") && !transient {
+		if name, _ := c.(object)["name"].(string); !strings.HasPrefix(name, "JS_") {
 			list = append(list, c.(object))
 		}
 	}
