@@ -91,7 +91,7 @@ func CheckConsumer(c *ConsumerConfig, scope *ConsumerScope) *Error {
 	return first(consumerCount(c, scope), onWorkQueue(c, scope))
 }
 
-// CheckConsumerAgain does the same for a request to create a consumer that exists, as old. It must ask for the same.
+// CheckConsumerAgain checks a repeated request to create the consumer old. The configuration must be unchanged.
 func CheckConsumerAgain(c, old *ConsumerConfig, scope *ConsumerScope) *Error {
 	if err := applyConsumerRules(c, scope); err != nil {
 		return err
@@ -513,7 +513,11 @@ func overlap(a, b []string) bool {
 // consumerCount applies the limits on the number of consumers. Those of mirrors and sources do not count towards the
 // stream's. Since any client can claim to be one, the durable ones count towards the account's.
 func consumerCount(c *ConsumerConfig, scope *ConsumerScope) *Error {
-	if scope.Others == nil {
+	limit := scope.Stream.MaxConsumers
+	if limit <= 0 && scope.ConsumersMax <= 0 {
+		limit = scope.ConsumersUsual
+	}
+	if scope.Others == nil || limit <= 0 && scope.ConsumersMax <= 0 {
 		return nil
 	}
 	ofStream, ofAccount := 0, 0
@@ -525,10 +529,6 @@ func consumerCount(c *ConsumerConfig, scope *ConsumerScope) *Error {
 		if !other.Sourcing {
 			ofStream++
 		}
-	}
-	limit := scope.Stream.MaxConsumers
-	if limit <= 0 && scope.ConsumersMax <= 0 {
-		limit = scope.ConsumersUsual
 	}
 	if limit > 0 && ofStream >= limit && !c.Copies() || scope.ConsumersMax > 0 && ofAccount >= scope.ConsumersMax {
 		return ErrMaximumConsumersLimit

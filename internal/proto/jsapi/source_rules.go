@@ -37,6 +37,7 @@ func streamSources(c *StreamConfig, scope *StreamScope) *Error {
 	if len(c.Sources) > 0 && c.AllowMsgSchedules {
 		return ErrSourceWithMsgSchedules
 	}
+	keys := make(map[string]bool, len(c.Sources))
 	for i, s := range c.Sources {
 		if s == nil {
 			return ErrSourceInvalidStreamName
@@ -44,12 +45,14 @@ func streamSources(c *StreamConfig, scope *StreamScope) *Error {
 		if err := checkSource(c, s, scope, &sourceErrors); err != nil {
 			return err
 		}
+		key := s.Key()
+		if keys[key] && !scope.hasTwice(c.Name, key) {
+			return ErrSourceDuplicateDetected
+		}
+		keys[key] = true
 		for _, before := range c.Sources[:i] {
 			switch {
-			case s.Name != before.Name:
-			case s.Key() == before.Key() && !scope.hasTwice(c.Name, s):
-				return ErrSourceDuplicateDetected
-			case !reflect.DeepEqual(s.External, before.External):
+			case s.Name != before.Name || !reflect.DeepEqual(s.External, before.External):
 			case s.Consumer != nil && before.Consumer != nil && s.Consumer.Name == before.Consumer.Name:
 				return ErrSourceDurableConsumerDuplicateDetected
 			}
@@ -60,11 +63,11 @@ func streamSources(c *StreamConfig, scope *StreamScope) *Error {
 
 // hasTwice reports whether a stream that exists, or is being restored, may keep two spellings of one source. Earlier
 // versions accepted them.
-func (s *StreamScope) hasTwice(stream string, source *StreamSource) bool {
+func (s *StreamScope) hasTwice(stream, key string) bool {
 	same := 0
 	if old := s.stream(stream); old != nil {
 		for _, other := range old.Sources {
-			if other.Key() == source.Key() {
+			if other.Key() == key {
 				same++
 			}
 		}
