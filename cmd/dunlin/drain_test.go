@@ -1,12 +1,17 @@
 package main
 
 import (
+	"bufio"
 	"encoding/json"
 	"fmt"
+	"net"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
+
+	"dunlin/internal/testkit"
 )
 
 func runDrained(t *testing.T, args ...string) (string, error) {
@@ -24,6 +29,21 @@ func runDrained(t *testing.T, args ...string) (string, error) {
 	return string(text), failed
 }
 
+// greetsAs reports whether the server with an ID accepts clients at a URL. A successful dial does not prove that: once
+// a server has closed its port, a parallel test may be given the same one.
+func greetsAs(url, id string) bool {
+	conn, err := net.Dial("tcp", strings.TrimPrefix(url, "nats://"))
+	if err != nil {
+		return false
+	}
+	defer conn.Close()
+	if conn.SetDeadline(time.Now().Add(testkit.Patience)) != nil {
+		return false
+	}
+	info, _ := bufio.NewReader(conn).ReadString('\n')
+	return strings.Contains(info, id)
+}
+
 // TestDrain: the server hands over its leaderships and keeps running until it is stopped. The tests of lame duck mode
 // cover what happens to clients.
 func TestDrain(t *testing.T) {
@@ -39,8 +59,15 @@ func TestDrain(t *testing.T) {
 		})
 	}
 	url := func(n devNode) string { return strings.Replace(n.clients, "://", "://admin:admin@", 1) }
+	id := nodes[1].varz(t).ID
+	if !greetsAs(nodes[1].clients, id) {
+		t.Fatal("n2 does not accept clients before it is drained")
+	}
 	if text, err := runDrained(t, "--server", url(nodes[0]), "n2"); err != nil || !strings.HasSuffix(text, "n2 has no clients left and leads no replicated streams. You can stop it now.\n") {
 		t.Errorf("%v: %s", err, text)
+	}
+	if greetsAs(nodes[1].clients, id) {
+		t.Error("n2 still accepts clients")
 	}
 	text, err := runDrained(t, "n2", "--json", "--server", url(nodes[0]))
 	var last drainReport
@@ -50,7 +77,6 @@ func TestDrain(t *testing.T) {
 	for _, c := range []struct{ at, name, want string }{
 		{url(nodes[0]), "nobody", "no answer within 3s"},
 		{url(nodes[0]), "n1", "is connected to"},
-		{url(nodes[1]), "n1", "refused"}, // it has been drained
 		{nodes[0].clients, "n3", "the user must be one of the system account"},
 	} {
 		if text, err := runDrained(t, "--server", c.at, c.name); err == nil || !strings.Contains(err.Error(), c.want) {
