@@ -201,6 +201,36 @@ func TestMigrateInterrupted(t *testing.T) {
 	}
 }
 
+// TestMigrateLateStream: a stream appears on the new side after the plan was made. If it is the incomplete copy of an
+// interrupted run, whose last request took effect late, it is replaced. Any other stream is left alone.
+func TestMigrateLateStream(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		metadata      map[string]string
+		failure, want string
+	}{
+		{map[string]string{"dunlin.copy": "incomplete"}, "<nil>", "1 jobs 1, 2 jobs 2, last 2"},
+		{nil, "already in use", "1 late 1, last 1"},
+	} {
+		from, to := storing(t), storing(t)
+		old, next := jetStreamOf(t, from), jetStreamOf(t, to)
+		addStream(t, old, jetstream.StreamConfig{Name: "JOBS", Subjects: []string{"jobs"}, Retention: jetstream.WorkQueuePolicy})
+		publishAll(t, old, "jobs", "jobs")
+		o := migration(from, to)
+		o.Planned = func([]*migrate.Stream) bool {
+			addStream(t, next, jetstream.StreamConfig{Name: "JOBS", Subjects: []string{"late"}, Metadata: c.metadata})
+			publishAll(t, next, "late")
+			return true
+		}
+		if err := migrate.Run(t.Context(), o); !strings.Contains(fmt.Sprint(err), c.failure) {
+			t.Errorf("metadata %v: got %v, want %s", c.metadata, err, c.failure)
+		}
+		if got := contentOf(t, next, "JOBS"); got != c.want {
+			t.Errorf("metadata %v: got %s, want %s", c.metadata, got, c.want)
+		}
+	}
+}
+
 // TestMigrateRefused: if the new side refuses a stream, the old one serves it again, with its consumers.
 func TestMigrateRefused(t *testing.T) {
 	from, to := storing(t), storing(t)

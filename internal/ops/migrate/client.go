@@ -241,6 +241,9 @@ var errNobody = errors.New("there is no answer")
 
 // Request returns the first reply to a message. It waits for answerWait, unless the context has a deadline.
 func (c *Client) Request(ctx context.Context, subject string, body []byte) ([]byte, error) {
+	if ctx.Err() != nil { // the request would take effect although its caller reports a failure
+		return nil, context.Cause(ctx)
+	}
 	type answer struct {
 		body []byte
 		err  error

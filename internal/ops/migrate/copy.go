@@ -23,6 +23,9 @@ func (m *migration) copyWhole(ctx context.Context, s *Stream) error {
 			return err
 		}
 		if err := m.pipe(ctx, s); err != nil {
+			if try < copiesMax && m.findLateCopy(ctx, s) {
+				continue
+			}
 			return err
 		}
 		differ, err := m.compare(ctx, s)
@@ -33,6 +36,17 @@ func (m *migration) copyWhole(ctx context.Context, s *Stream) error {
 			return fmt.Errorf("both sides differ: %w", differ)
 		}
 	}
+}
+
+// findLateCopy reports whether an incomplete copy of a stream has appeared on the new side. A server finishes a restore
+// even if its client has gone, so the copy of an interrupted run can appear after the next run has made its plan.
+func (m *migration) findLateCopy(ctx context.Context, s *Stream) bool {
+	there, err := m.to.stream(ctx, s.Name)
+	if err != nil || there.Config.Metadata[metaCopy] == "" {
+		return false
+	}
+	s.there = there
+	return true
 }
 
 // remove deletes what an earlier run or attempt has left on the new side.
