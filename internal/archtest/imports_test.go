@@ -67,8 +67,8 @@ func forTestsOnly(dir string) bool {
 	return layer(dir) < 0 && strings.HasPrefix(dir, "internal/")
 }
 
-// importsGoDown also applies to test files: a test that needs a higher layer is a test of that layer. Only tests import
-// packages for tests.
+// importsGoDown also applies to tests inside a package. An external test package (x_test) is not part of the package,
+// so it may import any layer, and servertest, to test the package in a real server. Only tests import packages for tests.
 func importsGoDown(t *tree) (wrong []string) {
 	for _, s := range t.files {
 		for _, spec := range s.ast.Imports {
@@ -76,6 +76,7 @@ func importsGoDown(t *tree) (wrong []string) {
 			if s.nested || to == "" || to == from || forTestsOnly(from) || forTestsOnly(to) && s.test {
 				continue
 			}
+			external := s.test && strings.HasSuffix(s.ast.Name.Name, "_test")
 			switch a, b := layer(from), layer(to); {
 			case forTestsOnly(to):
 				wrong = append(wrong, s.at(spec, "%s is imported outside tests", to))
@@ -83,6 +84,7 @@ func importsGoDown(t *tree) (wrong []string) {
 				if to != "server" {
 					wrong = append(wrong, s.at(spec, "%s imports %s; outside the layers only server may be imported", from, to))
 				}
+			case external && (b >= 0 || to == "servertest"):
 			case b < 0:
 				wrong = append(wrong, s.at(spec, "%s imports %s, which is in no layer", from, to))
 			case b > a:
