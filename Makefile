@@ -19,7 +19,7 @@ export CGO_ENABLED := 0
 export GOFLAGS += -trimpath
 
 # The packages of the server, the slowest first. Their tests mostly wait, so the others can run in the meantime.
-PACKAGES := ./servertest ./server ./cmd/dunlin ./internal/engine/jetstream ./internal/peer/conn ./internal/...
+PACKAGES := ./servertest ./server ./cmd/dunlin ./internal/engine/jetstream ./internal/peer/mqtt ./internal/peer/conn ./internal/...
 # Tests that wait need no core, so more of them run at once than there are cores. Collecting garbage less often
 # saves time in the linker and in the simulations.
 TEST := GOGC=400 $(GO) test -vet=off -p 5 -parallel 8

@@ -182,7 +182,7 @@ func TestOnlyAcknowledgementsAreFree(t *testing.T) {
 // TestWillOfSlowedClient: the will of an MQTT client is published even if the client has exceeded the limits of its
 // account.
 func TestWillOfSlowedClient(t *testing.T) {
-	s := startMQTT(t, func(o *server.Options) { o.RateLimits = server.RateLimits{Rates: server.Rates{Messages: 1}} })
+	s := testkit.StartMQTT(t, func(o *server.Options) { o.RateLimits = server.RateLimits{Rates: server.Rates{Messages: 1}} })
 	n := testkit.Join(t, s.Address(), "")
 	n.Send("SUB will 1\r\n")
 	n.Sync()

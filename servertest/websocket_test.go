@@ -428,7 +428,7 @@ func TestWebSocketWarnings(t *testing.T) {
 
 // TestMQTTOverWebSocket: an MQTT client at the path /mqtt and a client over TCP exchange messages.
 func TestMQTTOverWebSocket(t *testing.T) {
-	s := startMQTT(t, func(o *server.Options) {
+	s := testkit.StartMQTT(t, func(o *server.Options) {
 		o.WebSocket = web(compressed).WebSocket
 		o.Auth.Users = []*server.User{{Name: "web", Password: "w", ConnectionTypes: []string{"MQTT_WS"}}, {Name: "n", Password: "n"}}
 	})

@@ -10,7 +10,18 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"dunlin/server"
 )
+
+// StartMQTT starts a server with streams and an MQTT port. If change is not nil, it may change the options first.
+func StartMQTT(t *testing.T, change func(o *server.Options)) *Server {
+	o := &server.Options{MQTT: server.MQTT{Host: "127.0.0.1", Port: -1}, JetStream: true, StoreDir: t.TempDir(), HTTPPort: -1}
+	if change != nil {
+		change(o)
+	}
+	return Start(t, o)
+}
 
 // MQTT is a client for the raw protocol. If an operation fails, so does the test.
 type MQTT struct {

@@ -1,4 +1,4 @@
-package servertest_test
+package mqtt_test
 
 import (
 	"testing"
@@ -14,7 +14,7 @@ import (
 // TestMQTTCleans: messages that all sessions have got are removed, and those that one still needs are not.
 func TestMQTTCleans(t *testing.T) {
 	t.Parallel()
-	s := startMQTT(t, nil)
+	s := testkit.StartMQTT(t, nil)
 	nc := must[*nats.Conn](t)(nats.Connect(s.ClientURL()))
 	defer nc.Close()
 	js := must[jetstream.JetStream](t)(jetstream.New(nc))
@@ -43,7 +43,7 @@ func TestMQTTCleans(t *testing.T) {
 func TestMQTTCleansAfterRestart(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	start := func() *testkit.Server { return startMQTT(t, func(o *server.Options) { o.StoreDir = dir }) }
+	start := func() *testkit.Server { return testkit.StartMQTT(t, func(o *server.Options) { o.StoreDir = dir }) }
 	s := start()
 	for _, topic := range []string{"a", "b", "c"} {
 		m := lasting(t, s, topic, 0)
@@ -76,7 +76,7 @@ func TestMQTTCleansAfterRestart(t *testing.T) {
 // TestMQTTSessionExpiry: a session of MQTT 3.1.1 ends when its client does not come back, and its messages with it.
 func TestMQTTSessionExpiry(t *testing.T) {
 	t.Parallel()
-	s := startMQTT(t, func(o *server.Options) { o.MQTT.SessionExpiry = time.Second })
+	s := testkit.StartMQTT(t, func(o *server.Options) { o.MQTT.SessionExpiry = time.Second })
 	sub := lasting(t, s, "sub", 0)
 	sub.Send(0x82, 0, 1, "a", 1)
 	sub.Want(0x90, 0, 1, 1)

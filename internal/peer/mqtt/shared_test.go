@@ -1,4 +1,4 @@
-package servertest_test
+package mqtt_test
 
 import (
 	"strings"
@@ -13,7 +13,7 @@ import (
 
 // TestMQTTSharedQoS1: each message goes to one member, and what that does not acknowledge to another one.
 func TestMQTTSharedQoS1(t *testing.T) {
-	s := startMQTT(t, nil)
+	s := testkit.StartMQTT(t, nil)
 	p := testkit.JoinMQTT(t, s.MQTTAddr(), "p")
 	publish := func(n int) {
 		for i := range n {
@@ -55,7 +55,7 @@ func TestMQTTSharedQoS1(t *testing.T) {
 
 // TestMQTTSharedQoS2: an exchange that has begun stays with its member.
 func TestMQTTSharedQoS2(t *testing.T) {
-	s := startMQTT(t, nil)
+	s := testkit.StartMQTT(t, nil)
 	a := lasting(t, s, "a", 0)
 	a.Send(0x82, 0, 1, "$share/g/jobs", 2)
 	a.Want(0x90, 0, 1, 2)
@@ -99,7 +99,7 @@ func TestMQTTSharedGivenUp(t *testing.T) {
 			t.Parallel()
 			dir := t.TempDir()
 			start := func(denied []string) *testkit.Server {
-				return startMQTT(t, func(o *server.Options) {
+				return testkit.StartMQTT(t, func(o *server.Options) {
 					o.StoreDir = dir
 					o.Auth.Users = []*server.User{{Name: "u", Password: "p", Permissions: &server.Permissions{Subscribe: &server.Subjects{Deny: denied}}}}
 				})

@@ -1,4 +1,4 @@
-package servertest_test
+package mqtt_test
 
 import (
 	"crypto/tls"
@@ -15,17 +15,8 @@ import (
 	"dunlin/server"
 )
 
-// startMQTT starts a server with a port for MQTT. change may change its options.
-func startMQTT(t *testing.T, change func(o *server.Options)) *testkit.Server {
-	o := &server.Options{MQTT: server.MQTT{Host: "127.0.0.1", Port: -1}, JetStream: true, StoreDir: t.TempDir(), HTTPPort: -1}
-	if change != nil {
-		change(o)
-	}
-	return testkit.Start(t, o)
-}
-
 func TestMQTTAndNATS(t *testing.T) {
-	s := startMQTT(t, nil)
+	s := testkit.StartMQTT(t, nil)
 	n := testkit.Join(t, s.Address(), "")
 	m := testkit.JoinMQTT(t, s.MQTTAddr(), "m")
 	m.Send(0x82, 0, 1, "a/#", 0, "+/x", 0, "Living Room", 1, "bad/#/b", 0)
@@ -85,7 +76,7 @@ func storedSession(t *testing.T, sessions jetstream.Stream, client string) strin
 }
 
 func TestMQTTQoS1(t *testing.T) {
-	s := startMQTT(t, nil)
+	s := testkit.StartMQTT(t, nil)
 	n := testkit.Join(t, s.Address(), "")
 	n.Send("SUB q.* 1\r\n")
 	n.Sync()
@@ -143,7 +134,7 @@ func TestMQTTQoS1(t *testing.T) {
 }
 
 func TestMQTTQoS2(t *testing.T) {
-	s := startMQTT(t, nil)
+	s := testkit.StartMQTT(t, nil)
 	sub := lasting(t, s, "sub", 0)
 	sub.Send(0x82, 0, 1, "q", 2)
 	sub.Want(0x90, 0, 1, 2)
@@ -175,7 +166,7 @@ func TestMQTTQoS2(t *testing.T) {
 }
 
 func TestMQTTRetained(t *testing.T) {
-	s := startMQTT(t, nil)
+	s := testkit.StartMQTT(t, nil)
 	p := testkit.JoinMQTT(t, s.MQTTAddr(), "pub")
 	p.Send(0x31, "r/1", []byte("keep"))
 	p.Send(0x33, "r/2", 0, 1, []byte("keep2"))
@@ -203,7 +194,7 @@ func TestMQTTRetained(t *testing.T) {
 // TestMQTTRestart: sessions and retained messages are there after a restart, and the wills of connected clients are published.
 func TestMQTTRestart(t *testing.T) {
 	dir := t.TempDir()
-	start := func() *testkit.Server { return startMQTT(t, func(o *server.Options) { o.StoreDir = dir }) }
+	start := func() *testkit.Server { return testkit.StartMQTT(t, func(o *server.Options) { o.StoreDir = dir }) }
 	s := start()
 	away := lasting(t, s, "away", 0)
 	away.Send(0x82, 0, 1, "a/+", 1)
@@ -232,7 +223,7 @@ func TestMQTTRestart(t *testing.T) {
 }
 
 func TestMQTTRefusals(t *testing.T) {
-	s := startMQTT(t, func(o *server.Options) { o.MaxPayload = 1000 })
+	s := testkit.StartMQTT(t, func(o *server.Options) { o.MaxPayload = 1000 })
 	connect := testkit.Packet(0x10, "MQTT", 4, 2, 0, 60, "c1")
 	for name, c := range map[string]struct{ sends, gets string }{
 		"level 3":                   {"\x10\x10\x00\x06MQIsdp\x03\x02\x00<\x00\x02c1", ""},
@@ -268,7 +259,7 @@ func TestMQTTRefusals(t *testing.T) {
 
 // TestMQTTHalfAConnect: who does not log in in time is disconnected.
 func TestMQTTHalfAConnect(t *testing.T) {
-	s := startMQTT(t, func(o *server.Options) { o.MQTT.AuthTimeout = 50 * time.Millisecond })
+	s := testkit.StartMQTT(t, func(o *server.Options) { o.MQTT.AuthTimeout = 50 * time.Millisecond })
 	m := testkit.OpenMQTT(t, s.MQTTAddr())
 	if _, err := m.Write([]byte("\x10\x0e\x00\x04MQ")); err != nil {
 		t.Fatal(err)
@@ -277,7 +268,7 @@ func TestMQTTHalfAConnect(t *testing.T) {
 }
 
 func TestMQTTLogins(t *testing.T) {
-	s := startMQTT(t, func(o *server.Options) {
+	s := testkit.StartMQTT(t, func(o *server.Options) {
 		o.Accounts = []*server.Account{{Name: "A", JetStream: &server.AccountStreams{}}}
 		o.Auth.Users = []*server.User{
 			{Name: "u", Password: "p", Account: "A"},
@@ -314,7 +305,7 @@ func TestMQTTLogins(t *testing.T) {
 
 func TestMQTTWill(t *testing.T) {
 	t.Parallel()
-	s := startMQTT(t, nil)
+	s := testkit.StartMQTT(t, nil)
 	n := testkit.Join(t, s.Address(), "")
 	n.Send("SUB will 1\r\n")
 	n.Sync()
@@ -348,7 +339,7 @@ func join5(t *testing.T, at net.Addr, props ...any) *testkit.MQTT {
 }
 
 func TestMQTT5(t *testing.T) {
-	s := startMQTT(t, nil)
+	s := testkit.StartMQTT(t, nil)
 	n := testkit.Join(t, s.Address(), "")
 	n.Send("SUB *.* 1\r\n")
 	n.Sync()
@@ -395,7 +386,7 @@ func TestMQTT5(t *testing.T) {
 
 // TestMQTTRequest: a client with MQTT 5 asks a NATS service, whose answer has the correlation data of the request.
 func TestMQTTRequest(t *testing.T) {
-	s := startMQTT(t, nil)
+	s := testkit.StartMQTT(t, nil)
 	nc := must[*nats.Conn](t)(nats.Connect(s.ClientURL()))
 	defer nc.Close()
 	must[*nats.Subscription](t)(nc.Subscribe("svc", func(m *nats.Msg) {
@@ -429,7 +420,7 @@ func TestMQTTRequest(t *testing.T) {
 // TestMQTTWillDelay: the will comes after its delay, unless the client is back before.
 func TestMQTTWillDelay(t *testing.T) {
 	t.Parallel()
-	s := startMQTT(t, nil)
+	s := testkit.StartMQTT(t, nil)
 	n := testkit.Join(t, s.Address(), "")
 	n.Send("SUB will.* 1\r\n")
 	n.Sync()
@@ -449,7 +440,7 @@ func TestMQTTWillDelay(t *testing.T) {
 }
 
 func TestMQTTSharedSubscription(t *testing.T) {
-	s := startMQTT(t, nil)
+	s := testkit.StartMQTT(t, nil)
 	members := [2]*testkit.MQTT{}
 	for i := range members {
 		members[i] = testkit.JoinMQTT(t, s.MQTTAddr(), fmt.Sprint(i))
@@ -487,7 +478,7 @@ func TestMQTTSharedSubscription(t *testing.T) {
 
 // TestMQTTGroupWithBlank: the name of a group may have a blank, which a queue group cannot have.
 func TestMQTTGroupWithBlank(t *testing.T) {
-	s := startMQTT(t, nil)
+	s := testkit.StartMQTT(t, nil)
 	m := testkit.JoinMQTT(t, s.MQTTAddr(), "m")
 	m.Send(0x82, 0, 1, "$share/a b/jobs", 0)
 	m.Want(0x90, 0, 1, 0)
@@ -512,7 +503,7 @@ func TestMQTTGroupWithBlank(t *testing.T) {
 
 // TestMQTTLowersQoS: a client that goes back to QoS 0 gets each message once.
 func TestMQTTLowersQoS(t *testing.T) {
-	s := startMQTT(t, nil)
+	s := testkit.StartMQTT(t, nil)
 	m, p := testkit.JoinMQTT(t, s.MQTTAddr(), "m"), testkit.JoinMQTT(t, s.MQTTAddr(), "p")
 	for _, qos := range []int{1, 0} {
 		m.Send(0x82, 0, 1, "a", qos)
@@ -528,7 +519,7 @@ func TestMQTTLowersQoS(t *testing.T) {
 
 // TestMQTTAliasOfLongMessage: a client does not learn the alias of a topic from a message that is too long for it.
 func TestMQTTAliasOfLongMessage(t *testing.T) {
-	s := startMQTT(t, nil)
+	s := testkit.StartMQTT(t, nil)
 	m, p := join5(t, s.MQTTAddr(), 0x22, 0, 5, 0x27, 0, 0, 0, 40), testkit.JoinMQTT(t, s.MQTTAddr(), "p")
 	m.Send(0x82, 0, 1, 0, "a", 0)
 	m.Want(0x90, 0, 1, 0, 0)
@@ -541,7 +532,7 @@ func TestMQTTAliasOfLongMessage(t *testing.T) {
 
 // TestMQTT5EndsSession: a client can end its session with DISCONNECT.
 func TestMQTT5EndsSession(t *testing.T) {
-	s := startMQTT(t, nil)
+	s := testkit.StartMQTT(t, nil)
 	connect := func(present byte) *testkit.MQTT {
 		m := testkit.OpenMQTT(t, s.MQTTAddr())
 		m.Send(0x10, "MQTT", 5, 0, 0, 0, 5, 0x11, 0, 0, 0, 100, "c")
@@ -563,7 +554,7 @@ func TestMQTT5EndsSession(t *testing.T) {
 
 // TestMQTTOwnTopics: clients have no access to what the server stores for them.
 func TestMQTTOwnTopics(t *testing.T) {
-	s := startMQTT(t, nil)
+	s := testkit.StartMQTT(t, nil)
 	m, p := testkit.JoinMQTT(t, s.MQTTAddr(), "m"), testkit.JoinMQTT(t, s.MQTTAddr(), "p")
 	m.Send(0x82, 0, 1, "a", 1, "$MQTT/msgs/#", 0)
 	m.Want(0x90, 0, 1, 1, 0x80)
@@ -575,7 +566,7 @@ func TestMQTTOwnTopics(t *testing.T) {
 
 // TestMQTTRefusedAgain: a client that may not have a filter with a higher QoS loses it, and can subscribe to it once more.
 func TestMQTTRefusedAgain(t *testing.T) {
-	s := startMQTT(t, func(o *server.Options) { o.MaxSubs = 1 })
+	s := testkit.StartMQTT(t, func(o *server.Options) { o.MaxSubs = 1 })
 	m := testkit.JoinMQTT(t, s.MQTTAddr(), "m")
 	for range 2 {
 		m.Send(0x82, 0, 1, "a", 0, "a", 1)
@@ -589,7 +580,7 @@ func TestMQTTRefusedAgain(t *testing.T) {
 
 func TestMQTTMonitoring(t *testing.T) {
 	t.Parallel()
-	s := startMQTT(t, nil)
+	s := testkit.StartMQTT(t, nil)
 	testkit.JoinMQTT(t, s.MQTTAddr(), "lamp").Sync()
 	testkit.JoinMQTT(t, s.MQTTAddr(), "other").Sync()
 	var page struct {
@@ -656,11 +647,29 @@ func TestMQTTOverTLS(t *testing.T) {
 }
 
 func TestMQTTToken(t *testing.T) {
-	s := startMQTT(t, func(o *server.Options) { o.Auth.Token = "secret" })
+	s := testkit.StartMQTT(t, func(o *server.Options) { o.Auth.Token = "secret" })
 	m := testkit.OpenMQTT(t, s.MQTTAddr())
 	m.Send(0x10, "MQTT", 4, 0xc2, 0, 0, "c", "anybody", "secret")
 	m.Want(0x20, 0, 0)
 	if _, err := nats.Connect(s.ClientURL()); err == nil {
 		t.Error("a client without the token was let in")
+	}
+}
+
+// join connects a NATS client or fails the test.
+func join(t *testing.T, s *testkit.Server) *nats.Conn {
+	t.Helper()
+	nc := must[*nats.Conn](t)(nats.Connect(s.ClientURL(), nats.NoReconnect(), nats.IgnoreDiscoveredServers(), nats.Timeout(testkit.Patience)))
+	t.Cleanup(nc.Close)
+	return nc
+}
+
+func must[T any](t *testing.T) func(v T, err error) T {
+	return func(v T, err error) T {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+		return v
 	}
 }

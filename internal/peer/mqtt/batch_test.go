@@ -1,4 +1,4 @@
-package servertest_test
+package mqtt_test
 
 import (
 	"bytes"
@@ -25,7 +25,7 @@ func TestMQTTManyAtOnce(t *testing.T) {
 	}
 	for _, version := range []int{4, 5} {
 		t.Run(fmt.Sprint("version ", version), func(t *testing.T) {
-			s := startMQTT(t, nil)
+			s := testkit.StartMQTT(t, nil)
 			old, _ := join(t, s, 4, "old")
 			every, _ := join(t, s, 4, "every")
 			latest, none := join(t, s, 5, "new")
@@ -82,7 +82,7 @@ func TestMQTTManyAtOnce(t *testing.T) {
 
 // TestMQTTInBetween: a message that repeats the one before is for those who have subscribed by then, and is not larger than allowed.
 func TestMQTTInBetween(t *testing.T) {
-	s := startMQTT(t, func(o *server.Options) { o.MaxPayload = 500 })
+	s := testkit.StartMQTT(t, func(o *server.Options) { o.MaxPayload = 500 })
 	m := testkit.JoinMQTT(t, s.MQTTAddr(), "m")
 	one := func(payload string) []byte { return testkit.Packet(0x30, "own", []byte(payload)) }
 	if _, err := m.Write(bytes.Join([][]byte{

@@ -1,4 +1,4 @@
-package servertest_test
+package mqtt_test
 
 import (
 	"errors"

@@ -1,4 +1,4 @@
-package servertest_test
+package mqtt_test
 
 import (
 	"encoding/json"
@@ -33,7 +33,7 @@ func retain(t *testing.T, s *testkit.Server, qos, count int) {
 func TestMQTTRetainedAgain(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	start := func() *testkit.Server { return startMQTT(t, func(o *server.Options) { o.StoreDir = dir }) }
+	start := func() *testkit.Server { return testkit.StartMQTT(t, func(o *server.Options) { o.StoreDir = dir }) }
 	s := start()
 	retain(t, s, 1, 3)
 	sub := lasting(t, s, "sub", 0)
@@ -74,7 +74,7 @@ func TestMQTTRetainedAgain(t *testing.T) {
 // TestMQTTRetainedOnce: with QoS 2, what the client has is not sent again.
 func TestMQTTRetainedOnce(t *testing.T) {
 	t.Parallel()
-	s := startMQTT(t, nil)
+	s := testkit.StartMQTT(t, nil)
 	retain(t, s, 2, 2)
 	sub := lasting(t, s, "sub", 0)
 	sub.Send(0x82, 0, 1, "r/#", 2)
@@ -96,7 +96,7 @@ func TestMQTTRetainedOnce(t *testing.T) {
 // TestMQTTRetainedWindow: a client gets no more retained messages than it takes unacknowledged.
 func TestMQTTRetainedWindow(t *testing.T) {
 	t.Parallel()
-	s := startMQTT(t, nil)
+	s := testkit.StartMQTT(t, nil)
 	retain(t, s, 1, 5)
 	sub := testkit.OpenMQTT(t, s.MQTTAddr())
 	sub.Send(0x10, "MQTT", 5, 2, 0, 0, 3, 0x21, 0, 2, "sub")
@@ -127,7 +127,7 @@ func TestMQTTRetainedWindow(t *testing.T) {
 // make its session grow.
 func TestMQTTRetainedUnsubscribed(t *testing.T) {
 	t.Parallel()
-	s := startMQTT(t, nil)
+	s := testkit.StartMQTT(t, nil)
 	retain(t, s, 1, 1)
 	sub := lasting(t, s, "sub", 0)
 	sub.Send(0x82, 0, 1, "r/+", 1)

@@ -1,4 +1,4 @@
-package servertest_test
+package mqtt_test
 
 import (
 	"strings"
@@ -17,7 +17,7 @@ func TestMQTTSessionsRefused(t *testing.T) {
 	for _, name := range []string{"client comes back", "session ends"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			s := startMQTT(t, nil)
+			s := testkit.StartMQTT(t, nil)
 			connect := func(present byte) *testkit.MQTT {
 				m := testkit.OpenMQTT(t, s.MQTTAddr())
 				m.Send(0x10, "MQTT", 5, 0, 0, 0, 5, 0x11, 0, 0, 0, 100, "a")
