@@ -30,7 +30,7 @@ type mqttPort struct {
 	cfg  atomic.Pointer[client.Config]
 	web  atomic.Pointer[client.Config] // of clients over WebSocket
 	at   atomic.Pointer[listening]
-	hubs atomic.Pointer[mqtt.Hubs] // nil before the start
+	hubs atomic.Pointer[mqtt.Service] // nil before the start
 }
 
 // listening is an open port.
@@ -104,8 +104,8 @@ func (h mqttHost) elsewhere(of func(*mesh.ClientURLs) []string) string {
 	return of(urls)[rand.IntN(len(of(urls)))]
 }
 
-// Hubs implements mqtt.Host.
-func (h mqttHost) Hubs() *mqtt.Hubs { return h.mqtt.hubs.Load() }
+// Service implements mqtt.Host.
+func (h mqttHost) Service() *mqtt.Service { return h.mqtt.hubs.Load() }
 
 // compileMQTT prepares the mqtt block.
 func (s *Server) compileMQTT(r *rules) (err error) {
@@ -156,13 +156,13 @@ func (s *Server) bindMQTT(opts *Options) error {
 // listenMQTT accepts MQTT clients.
 func (s *Server) listenMQTT(opts *Options) error {
 	o := &opts.MQTT
-	s.mqtt.hubs.Store(mqtt.NewHubs(s.group, s.log, routewire.Hash(s.id), mqtt.Options{
+	s.mqtt.hubs.Store(mqtt.NewService(s.group, s.log, routewire.Hash(s.id), mqtt.Options{
 		Replicas: o.Replicas, SessionExpiry: o.SessionExpiry, Version: "dunlin version " + version.Dunlin, Start: s.start, Last: s.lastStored,
 	}))
 	if e := s.streams.engine.Load(); e != nil {
 		for _, a := range s.tenants.all() {
 			if e.Has(a.Name, mqtt.SessionsStream) {
-				s.mqtt.hubs.Load().Of(a) // who looks after its sessions may come before their clients
+				s.mqtt.hubs.Load().AddAccount(a) // who looks after its sessions may come before their clients
 			}
 		}
 	}

@@ -16,9 +16,9 @@ var (
 	errAuthMethod = &mqttwire.Error{Code: mqttwire.CodeBadAuthMethod, Text: "the server has no authentication method of MQTT 5; clients log in with user and password"}
 
 	// Where an account has no streams.
-	errLasting = &mqttwire.Error{Code: mqttwire.CodeImplementation, Text: "the account has no streams to keep a session in; connect with a clean session, or enable jetstream"}
-	errQoS     = &mqttwire.Error{Code: mqttwire.CodeQoSNotSupported, Text: "the account has no streams, and takes messages with QoS 0 only; enable jetstream"}
-	errRetain  = &mqttwire.Error{Code: mqttwire.CodeRetainNotSupported, Text: "the account has no streams, and retains no messages; enable jetstream"}
+	errPersistent = &mqttwire.Error{Code: mqttwire.CodeImplementation, Text: "the account has no streams to keep a session in; connect with a clean session, or enable jetstream"}
+	errQoS        = &mqttwire.Error{Code: mqttwire.CodeQoSNotSupported, Text: "the account has no streams, and takes messages with QoS 0 only; enable jetstream"}
+	errRetain     = &mqttwire.Error{Code: mqttwire.CodeRetainNotSupported, Text: "the account has no streams, and retains no messages; enable jetstream"}
 
 	errUnavailable = &mqttwire.Error{Code: mqttwire.CodeServerUnavailable, Text: "the streams for MQTT cannot be used now"}
 )
@@ -27,30 +27,30 @@ var (
 const windowMax = 1024
 
 // connect handles the first packet.
-func (d *device) connect(p mqttwire.Packet) error {
+func (c *conn) connect(p mqttwire.Packet) error {
 	var h mqttwire.Hello
 	err := h.Parse(p)
 	if errors.Is(err, mqttwire.ErrNotMQTT) {
 		return err
 	}
-	d.state.Store(uint32(h.Version))
+	c.state.Store(uint32(h.Version))
 	if err != nil {
 		return err
 	}
-	d.id = string(h.ClientID)
-	if err := d.check(&h); err != nil {
+	c.id = string(h.ClientID)
+	if err := c.checkConnect(&h); err != nil {
 		return err
 	}
-	assigned := d.id == ""
+	assigned := c.id == ""
 	if assigned {
-		d.id = rand.Text()
+		c.id = rand.Text()
 	}
-	if !d.login(&h) {
+	if !c.login(&h) {
 		return nil
 	}
-	r, err := d.begin(&h)
+	r, err := c.begin(&h)
 	if err != nil {
-		d.will = nil
+		c.will = nil
 		return err
 	}
 	var props []byte
@@ -58,50 +58,50 @@ func (d *device) connect(p mqttwire.Packet) error {
 		props = mqttwire.AppendProperty(props, &mqttwire.Property{ID: id, Num: value})
 	}
 	if h.Version == mqttwire.V5 {
-		if d.hub == nil {
+		if c.acct == nil {
 			add(mqttwire.MaxQoS, 0)
 			add(mqttwire.RetainAvailable, 0)
 		}
 		add(mqttwire.TopicAliasMax, aliasMax)
-		add(mqttwire.MaxPacketSize, uint32(d.c.MaxPayload()+aroundPayload))
+		add(mqttwire.MaxPacketSize, uint32(c.client.MaxPayload()+publishOverheadMax))
 	}
 	if assigned && h.Version == mqttwire.V5 {
-		props = mqttwire.AppendProperty(props, &mqttwire.Property{ID: mqttwire.AssignedClientID, Data: []byte(d.id)})
+		props = mqttwire.AppendProperty(props, &mqttwire.Property{ID: mqttwire.AssignedClientID, Data: []byte(c.id)})
 	}
-	d.c.Queue().Lock()
-	d.window = windowMax
-	if most, ok := h.Props.Get(mqttwire.ReceiveMax); ok {
-		d.window = min(d.window, int(most.Num))
+	c.client.Queue().Lock()
+	c.window = windowMax
+	if limit, ok := h.Props.Get(mqttwire.ReceiveMax); ok {
+		c.window = min(c.window, int(limit.Num))
 	}
-	d.packetMax = math.MaxInt
-	if most, ok := h.Props.Get(mqttwire.MaxPacketSize); ok {
-		d.packetMax = int(most.Num)
+	c.packetMax = math.MaxInt
+	if limit, ok := h.Props.Get(mqttwire.MaxPacketSize); ok {
+		c.packetMax = int(limit.Num)
 	}
-	if most, ok := h.Props.Get(mqttwire.TopicAliasMax); ok {
-		d.aliasMax = int(min(most.Num, aliasMax))
+	if limit, ok := h.Props.Get(mqttwire.TopicAliasMax); ok {
+		c.aliasMax = int(min(limit.Num, aliasMax))
 	}
-	d.flow.Connect(d.window)
-	d.version, d.payloadMax = h.Version, d.c.MaxPayload()
-	d.c.Queue().Unlock()
-	d.state.Or(greeted)
-	d.c.Reply(mqttwire.AppendConnack(nil, h.Version, r != nil, mqttwire.CodeSuccess, props))
+	c.flow.Connect(c.window)
+	c.version, c.payloadMax = h.Version, c.client.MaxPayload()
+	c.client.Queue().Unlock()
+	c.state.Or(connackSent)
+	c.client.Reply(mqttwire.AppendConnack(nil, h.Version, r != nil, mqttwire.CodeSuccess, props))
 	if r != nil {
-		d.resume(r)
+		c.resume(r)
 	}
-	d.c.Queue().Lock()
-	d.changed = d.lasting // it is stored with the first subscription, or soon; not before all of an earlier one is there
-	d.c.Queue().Unlock()
-	d.keepAlive(h.KeepAlive)
+	c.client.Queue().Lock()
+	c.changed = c.persistent // it is stored with the first subscription, or soon; not before all of an earlier one is there
+	c.client.Queue().Unlock()
+	c.keepAlive(h.KeepAlive)
 	return nil
 }
 
-// check refuses what the server does not do.
-func (d *device) check(h *mqttwire.Hello) error {
+// checkConnect refuses what the server does not do.
+func (c *conn) checkConnect(h *mqttwire.Hello) error {
 	_, extended := h.Props.Get(mqttwire.AuthMethod)
 	switch {
 	case extended:
 		return errAuthMethod
-	case d.id == "" && !h.Clean && h.Version != mqttwire.V5:
+	case c.id == "" && !h.Clean && h.Version != mqttwire.V5:
 		return errNoClientID
 	}
 	w := h.Will
@@ -111,21 +111,21 @@ func (d *device) check(h *mqttwire.Hello) error {
 	if _, err := mqttwire.AppendSubject(nil, w.Topic); err != nil {
 		return fmt.Errorf("the will: %w", err)
 	}
-	d.will = &mqttwire.Message{Topic: bytes.Clone(w.Topic), Payload: bytes.Clone(w.Payload), Props: bytes.Clone(w.Props), QoS: w.QoS, Retain: w.Retain}
+	c.will = &mqttwire.Message{Topic: bytes.Clone(w.Topic), Payload: bytes.Clone(w.Payload), Props: bytes.Clone(w.Props), QoS: w.QoS, Retain: w.Retain}
 	return nil
 }
 
 // login checks the credentials; false if the client has been sent away.
-func (d *device) login(h *mqttwire.Hello) bool {
+func (c *conn) login(h *mqttwire.Hello) bool {
 	password := string(h.Password)
-	d.user = string(h.User)
+	c.user = string(h.User)
 	opts := &wire.Connect{
-		Echo: true, Headers: true, Protocol: 1, Lang: "mqtt", Version: versions[h.Version], Name: d.id,
+		Echo: true, Headers: true, Protocol: 1, Lang: "mqtt", Version: versions[h.Version], Name: c.id,
 		// A token, or a JWT, comes as the password, as in nats-server.
 		User: string(h.User), Pass: password, Token: password, JWT: password,
 	}
-	if !d.c.Login(opts) {
-		d.will = nil
+	if !c.client.Login(opts) {
+		c.will = nil
 		return false
 	}
 	return true

@@ -16,7 +16,7 @@ import (
 )
 
 // An acknowledgement goes out when the stream has the message, and in the order of the messages.
-type awaited struct {
+type pendingAck struct {
 	packet mqttwire.Type
 	id     uint16
 	code   byte
@@ -24,56 +24,56 @@ type awaited struct {
 }
 
 // await notes that an acknowledgement is owed. Under the queue's lock.
-func (d *device) await(t mqttwire.Type, id uint16, needs int) {
-	d.owed = append(d.owed, awaited{packet: t, id: id, needs: needs})
+func (c *conn) await(t mqttwire.Type, id uint16, needs int) {
+	c.owed = append(c.owed, pendingAck{packet: t, id: id, needs: needs})
 }
 
 // resolve notes one answer for an acknowledgement, and writes all that are ready and in front.
-func (d *device) resolve(t mqttwire.Type, id uint16, code byte) (over bool) {
-	for i := range d.owed {
-		if a := &d.owed[i]; a.id == id && a.packet == t && a.needs > 0 {
+func (c *conn) resolve(t mqttwire.Type, id uint16, code byte) (over bool) {
+	for i := range c.owed {
+		if a := &c.owed[i]; a.id == id && a.packet == t && a.needs > 0 {
 			a.needs--
 			a.code = max(a.code, code)
 			break
 		}
 	}
 	n := 0
-	for n < len(d.owed) && d.owed[n].needs == 0 {
-		a := &d.owed[n]
+	for n < len(c.owed) && c.owed[n].needs == 0 {
+		a := &c.owed[n]
 		switch {
 		case a.packet != mqttwire.Pubcomp:
 		case a.code == mqttwire.CodeSuccess:
-			d.forgetHalf(a.id)
+			c.forgetHalf(a.id)
 		default:
-			d.dropHalf(a.id)
+			c.dropHalf(a.id)
 		}
 		var room [8]byte
-		over = d.put(mqttwire.AppendAck(room[:0], a.packet, a.id, a.code, d.version)) || over
+		over = c.writePacket(mqttwire.AppendAck(room[:0], a.packet, a.id, a.code, c.version)) || over
 		n++
 	}
-	d.answered += uint64(n)
-	if d.owed = d.owed[n:]; len(d.owed) == 0 {
-		d.owed = nil
+	c.answered += uint64(n)
+	if c.owed = c.owed[n:]; len(c.owed) == 0 {
+		c.owed = nil
 	}
 	return over
 }
 
 // acknowledge is await and resolve at once, by the reader.
-func (d *device) acknowledge(t mqttwire.Type, id uint16, code byte) {
-	d.c.Settle()
-	q := d.c.Queue()
+func (c *conn) acknowledge(t mqttwire.Type, id uint16, code byte) {
+	c.client.Settle()
+	q := c.client.Queue()
 	q.Lock()
-	d.await(t, id, 1)
-	over := d.resolve(t, id, code)
+	c.await(t, id, 1)
+	over := c.resolve(t, id, code)
 	q.Unlock()
-	d.c.Wrote()
+	c.client.Wrote()
 	if over {
 		q.Overflow()
 	}
 }
 
-// held is a message with QoS 2 until the client releases it.
-type held struct {
+// heldMessage is a message with QoS 2 until the client releases it.
+type heldMessage struct {
 	message mqttwire.Message
 	seq     uint64 // in the stream of sessions, 0 until it is stored there; under the queue's lock
 	done    string // the digest of a message that has gone out, whose content is not known any more
@@ -82,44 +82,44 @@ type held struct {
 // owedMax is how many acknowledgements a client can wait for: there are no more packet ids.
 const owedMax = 0xffff
 
-var errMany = &mqttwire.Error{Code: mqttwire.CodeReceiveMaxExceeded, Text: "more messages wait for their acknowledgement than there are packet ids"}
+var errTooManyPending = &mqttwire.Error{Code: mqttwire.CodeReceiveMaxExceeded, Text: "more messages wait for their acknowledgement than there are packet ids"}
 
 // heldMax bounds what is held in memory; other messages are read from the stream again.
 const heldMax = 1 << 20
 
 // publishLasting handles a PUBLISH with QoS 1 or 2.
-func (d *device) publishLasting(m *mqttwire.Message) error {
+func (c *conn) publishLasting(m *mqttwire.Message) error {
 	if m.QoS == 1 {
-		return d.deliver(m, mqttwire.Puback, published, nil)
+		return c.deliver(m, mqttwire.Puback, kindQoS1Stored, nil)
 	}
 	if m.Dup {
-		if known, err := d.repeated(m); known || err != nil {
+		if known, err := c.repeated(m); known || err != nil {
 			return err
 		}
 	}
-	if err := d.keep(); err != nil {
+	if err := c.ensureRecorded(); err != nil {
 		return err
 	}
-	q := d.c.Queue()
+	q := c.client.Queue()
 	q.Lock()
-	d.await(mqttwire.Pubrec, m.ID, 1)
-	many := len(d.owed) > owedMax
-	h := d.half[m.ID]
+	c.await(mqttwire.Pubrec, m.ID, 1)
+	many := len(c.owed) > owedMax
+	h := c.half[m.ID]
 	again := h != nil && h.seq > 0
-	over := again && d.resolve(mqttwire.Pubrec, m.ID, mqttwire.CodeSuccess)
+	over := again && c.resolve(mqttwire.Pubrec, m.ID, mqttwire.CodeSuccess)
 	q.Unlock()
 	if over {
 		q.Overflow()
 	}
 	if many {
-		return errMany
+		return errTooManyPending
 	}
 	if again {
-		d.c.Wrote()
+		c.client.Wrote()
 		return nil
 	}
 	if h == nil {
-		d.hold(&held{message: mqttwire.Message{
+		c.hold(&heldMessage{message: mqttwire.Message{
 			Topic: bytes.Clone(m.Topic), Payload: bytes.Clone(m.Payload), Props: bytes.Clone(m.Props), QoS: 2, ID: m.ID, Retain: m.Retain,
 		}}, heldMax)
 	}
@@ -128,31 +128,31 @@ func (d *device) publishLasting(m *mqttwire.Message) error {
 	if m.Retain {
 		props = mqttwire.AppendProperty(props, &mqttwire.Property{ID: mqttwire.UserProperty, Data: []byte(retainField)})
 	}
-	d.forward(half, strconv.AppendUint([]byte(d.key+"."), uint64(m.ID), 10), halfStored, uint64(m.ID), mqttwire.AppendHeader(nil, 2, props), m.Payload)
+	c.forward(qos2Prefix, strconv.AppendUint([]byte(c.key+"."), uint64(m.ID), 10), kindQoS2Held, uint64(m.ID), mqttwire.AppendHeader(nil, 2, props), m.Payload)
 	return nil
 }
 
 // hold keeps h in memory unless there are more than most bytes already.
-func (d *device) hold(h *held, most int) {
-	q := d.c.Queue()
+func (c *conn) hold(h *heldMessage, limit int) {
+	q := c.client.Queue()
 	q.Lock()
 	defer q.Unlock()
-	if d.heldBytes > most {
+	if c.heldBytes > limit {
 		return
 	}
-	if d.half == nil {
-		d.half = make(map[uint16]*held)
+	if c.half == nil {
+		c.half = make(map[uint16]*heldMessage)
 	}
-	d.dropHalf(h.message.ID)
-	d.half[h.message.ID] = h
-	d.heldBytes += len(h.message.Payload)
+	c.dropHalf(h.message.ID)
+	c.half[h.message.ID] = h
+	c.heldBytes += len(h.message.Payload)
 }
 
 // dropHalf forgets what is held with a packet id. Under the queue's lock.
-func (d *device) dropHalf(id uint16) {
-	if h := d.half[id]; h != nil {
-		delete(d.half, id)
-		d.heldBytes -= len(h.message.Payload)
+func (c *conn) dropHalf(id uint16) {
+	if h := c.half[id]; h != nil {
+		delete(c.half, id)
+		c.heldBytes -= len(h.message.Payload)
 	}
 }
 
@@ -164,61 +164,61 @@ const (
 )
 
 // release handles PUBREL: the message goes out.
-func (d *device) release(id uint16) error {
-	q := d.c.Queue()
+func (c *conn) release(id uint16) error {
+	q := c.client.Queue()
 	q.Lock()
-	h := d.half[id]
+	h := c.half[id]
 	ready := h != nil && h.seq > 0
 	q.Unlock()
 	if !ready {
 		var err error
-		if h, err = d.earlier(id); err != nil {
+		if h, err = c.earlier(id); err != nil {
 			return err
 		}
 		if h == nil {
-			d.acknowledge(mqttwire.Pubcomp, id, mqttwire.CodeIDNotFound)
+			c.acknowledge(mqttwire.Pubcomp, id, mqttwire.CodeIDNotFound)
 			return nil
 		}
-		d.hold(h, math.MaxInt)
+		c.hold(h, math.MaxInt)
 	}
 	if h.done != "" {
-		d.acknowledge(mqttwire.Pubcomp, id, mqttwire.CodeSuccess)
+		c.acknowledge(mqttwire.Pubcomp, id, mqttwire.CodeSuccess)
 		return nil
 	}
-	return d.deliver(&h.message, mqttwire.Pubcomp, completed, fmt.Appendf(nil, "q2-%d", h.seq))
+	return c.deliver(&h.message, mqttwire.Pubcomp, kindQoS2Stored, fmt.Appendf(nil, "q2-%d", h.seq))
 }
 
 // earlier finds what an earlier connection has published with a packet id, nil for nothing.
-func (d *device) earlier(id uint16) (*held, error) {
-	a, err := d.hub.request(d.c.Context(), getLast(SessionsStream, half+d.key+"."+strconv.Itoa(int(id))), nil, nil)
+func (c *conn) earlier(id uint16) (*heldMessage, error) {
+	resp, err := c.acct.request(c.client.Context(), lastGetSubject(SessionsStream, qos2Prefix+c.key+"."+strconv.Itoa(int(id))), nil, nil)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", errUnavailable, err)
 	}
-	if isStatus(a.header) || len(a.header) == 0 {
+	if isStatus(resp.header) || len(resp.header) == 0 {
 		return nil, nil
 	}
-	if done := wire.Field(a.header, doneField); len(done) > 0 {
-		return &held{seq: seqOf(a.header), done: string(done), message: mqttwire.Message{ID: id}}, nil
+	if done := wire.Field(resp.header, doneField); len(done) > 0 {
+		return &heldMessage{seq: seqOf(resp.header), done: string(done), message: mqttwire.Message{ID: id}}, nil
 	}
-	return restoreHeld(id, &a)
+	return restoreHeld(id, &resp)
 }
 
 // repeated answers a message that was published before a crash, and reports whether it was one. Some clients publish it again although
 // they have released it.
-func (d *device) repeated(m *mqttwire.Message) (bool, error) {
-	q := d.c.Queue()
+func (c *conn) repeated(m *mqttwire.Message) (bool, error) {
+	q := c.client.Queue()
 	q.Lock()
-	here := d.half[m.ID] != nil
+	here := c.half[m.ID] != nil
 	q.Unlock()
 	if here {
 		return false, nil
 	}
-	h, err := d.earlier(m.ID)
+	h, err := c.earlier(m.ID)
 	if err != nil || h == nil || h.done != "" && h.done != digest(m) || h.done == "" && digest(&h.message) != digest(m) {
 		return false, err
 	}
-	d.hold(h, math.MaxInt)
-	d.acknowledge(mqttwire.Pubrec, m.ID, mqttwire.CodeSuccess)
+	c.hold(h, math.MaxInt)
+	c.acknowledge(mqttwire.Pubrec, m.ID, mqttwire.CodeSuccess)
 	return true, nil
 }
 
@@ -232,9 +232,9 @@ func digest(m *mqttwire.Message) string {
 }
 
 // restoreHeld reads the first half of a message that an earlier connection has stored.
-func restoreHeld(id uint16, a *answer) (*held, error) {
-	h := &held{seq: seqOf(a.header), message: mqttwire.Message{Payload: a.body, QoS: 2, ID: id}}
-	props, _ := mqttwire.AppendProperties(nil, a.header, 0)
+func restoreHeld(id uint16, resp *response) (*heldMessage, error) {
+	h := &heldMessage{seq: seqOf(resp.header), message: mqttwire.Message{Payload: resp.body, QoS: 2, ID: id}}
+	props, _ := mqttwire.AppendProperties(nil, resp.header, 0)
 	var keep []byte
 	list := mqttwire.Properties(props)
 	for p := (mqttwire.Property{}); list.Next(&p); {
@@ -257,8 +257,8 @@ func restoreHeld(id uint16, a *answer) (*held, error) {
 }
 
 // deliver publishes m, and stores it if some session wants it with more than QoS 0. The client gets t when that is done.
-func (d *device) deliver(m *mqttwire.Message, t mqttwire.Type, kind byte, id []byte) error {
-	subj, allowed, err := d.send(m)
+func (c *conn) deliver(m *mqttwire.Message, t mqttwire.Type, kind byte, id []byte) error {
+	subj, allowed, err := c.send(m)
 	if err != nil {
 		return err
 	}
@@ -267,10 +267,10 @@ func (d *device) deliver(m *mqttwire.Message, t mqttwire.Type, kind byte, id []b
 		if t == mqttwire.Pubcomp {
 			code = mqttwire.CodeSuccess
 		}
-		d.acknowledge(t, m.ID, code)
+		c.acknowledge(t, m.ID, code)
 		return nil
 	}
-	needs, wanted := 0, d.wanted(subj)
+	needs, wanted := 0, c.wanted(subj)
 	if m.Retain {
 		needs++
 	}
@@ -278,19 +278,19 @@ func (d *device) deliver(m *mqttwire.Message, t mqttwire.Type, kind byte, id []b
 		needs++
 	}
 	if needs == 0 {
-		d.acknowledge(t, m.ID, mqttwire.CodeSuccess)
+		c.acknowledge(t, m.ID, mqttwire.CodeSuccess)
 		return nil
 	}
-	q := d.c.Queue()
+	q := c.client.Queue()
 	q.Lock()
-	d.await(t, m.ID, needs)
-	many := len(d.owed) > owedMax
+	c.await(t, m.ID, needs)
+	many := len(c.owed) > owedMax
 	q.Unlock()
 	if many {
-		return errMany
+		return errTooManyPending
 	}
 	if m.Retain {
-		d.retain(m, subj)
+		c.retain(m, subj)
 	}
 	if !wanted {
 		return nil
@@ -300,71 +300,71 @@ func (d *device) deliver(m *mqttwire.Message, t mqttwire.Type, kind byte, id []b
 		header = append(slices.Clone(header[:len(header)-2]), jsapi.HdrMsgID+":"...)
 		header = append(append(header, id...), "\r\n\r\n"...)
 	}
-	d.forward(storing, subj, kind, uint64(m.ID), header, m.Payload)
+	c.forward(logPrefix, subj, kind, uint64(m.ID), header, m.Payload)
 	return nil
 }
 
 // finished takes the acknowledgement of a stream. Under the queue's lock.
-func (d *device) finished(kind byte, id uint16, m *wire.Msg) (over bool) {
+func (c *conn) finished(kind byte, id uint16, m *wire.Msg) (over bool) {
 	code := byte(mqttwire.CodeSuccess)
 	ack := m.Body[m.Header:]
-	if failed(ack) {
+	if storeFailed(ack) {
 		code = mqttwire.CodeQuotaExceeded
 	}
 	switch kind {
-	case keeping:
+	case kindRetainedStored:
 		if id == 0 {
 			return false
 		}
-		if h := d.half[id]; h != nil {
-			return d.settled(mqttwire.Pubcomp, id, code)
+		if h := c.half[id]; h != nil {
+			return c.resolveStored(mqttwire.Pubcomp, id, code)
 		}
-		return d.settled(mqttwire.Puback, id, code)
-	case published:
-		return d.settled(mqttwire.Puback, id, code)
-	case halfStored:
+		return c.resolveStored(mqttwire.Puback, id, code)
+	case kindQoS1Stored:
+		return c.resolveStored(mqttwire.Puback, id, code)
+	case kindQoS2Held:
 		if code != mqttwire.CodeSuccess {
-			d.dropHalf(id) // the client may use the packet id for another message
-		} else if h := d.half[id]; h != nil {
+			c.dropHalf(id) // the client may use the packet id for another message
+		} else if h := c.half[id]; h != nil {
 			h.seq = ackedSeq(ack)
 		}
-		return d.settled(mqttwire.Pubrec, id, code)
+		return c.resolveStored(mqttwire.Pubrec, id, code)
 	}
-	return d.settled(mqttwire.Pubcomp, id, code)
+	return c.resolveStored(mqttwire.Pubcomp, id, code)
 }
 
-// settled is resolve for what a stream has answered. A 3.1.1 client cannot be told of a failure: it gets no answer, and the
+// resolveStored is resolve for what a stream has answered. A 3.1.1 client cannot be told of a failure: it gets no answer, and the
 // connection ends, so that it publishes again.
-func (d *device) settled(t mqttwire.Type, id uint16, code byte) (over bool) {
-	if code != mqttwire.CodeSuccess && d.version != mqttwire.V5 {
-		d.lost = true
+func (c *conn) resolveStored(t mqttwire.Type, id uint16, code byte) (over bool) {
+	if code != mqttwire.CodeSuccess && c.version != mqttwire.V5 {
+		c.lost = true
 		return false
 	}
-	return d.resolve(t, id, code)
+	return c.resolve(t, id, code)
 }
 
 // forgetHalf replaces a message that was released by its digest. Under the queue's lock.
-func (d *device) forgetHalf(id uint16) {
-	h := d.half[id]
+func (c *conn) forgetHalf(id uint16) {
+	h := c.half[id]
 	if h == nil {
 		return
 	}
-	d.dropHalf(id)
+	c.dropHalf(id)
 	if h.seq > 0 && h.done == "" {
 		header := fmt.Appendf(nil, "NATS/1.0\r\n%s:%d\r\n%s:%ds\r\n%s:%s\r\n\r\n",
-			jsapi.HdrExpectedSubjSeq, h.seq, jsapi.HdrTTL, duplicates/time.Second, doneField, digest(&h.message))
-		d.hub.client.Publish(half+d.key+"."+strconv.Itoa(int(id)), "", header, nil)
+			jsapi.HdrExpectedSubjSeq, h.seq, jsapi.HdrTTL, duplicateWindow/time.Second, doneField, digest(&h.message))
+		c.acct.client.Publish(qos2Prefix+c.key+"."+strconv.Itoa(int(id)), "", header, nil)
 	}
 }
 
 // ackedSeq is the sequence in the acknowledgement of a stream.
 func ackedSeq(ack []byte) uint64 {
 	_, rest, _ := bytes.Cut(ack, []byte(`"seq":`))
-	return number(rest)
+	return leadingNumber(rest)
 }
 
-// number reads the digits that b begins with.
-func number(b []byte) (n uint64) {
+// leadingNumber reads the digits that b begins with.
+func leadingNumber(b []byte) (n uint64) {
 	for _, c := range b {
 		if c < '0' || c > '9' {
 			break

@@ -5,8 +5,8 @@ import (
 	"dunlin/internal/proto/sysapi"
 )
 
-// codes of MQTT 5 for the reasons that a connection ends for.
-var codes = map[sysapi.CloseReason]byte{
+// reasonCodes of MQTT 5 for the reasons that a connection ends for.
+var reasonCodes = map[sysapi.CloseReason]byte{
 	sysapi.AuthenticationTimeout:         mqttwire.CodeNotAuthorized,
 	sysapi.AuthenticationViolation:       mqttwire.CodeNotAuthorized,
 	sysapi.AuthenticationExpired:         mqttwire.CodeNotAuthorized,
@@ -26,24 +26,24 @@ var codes = map[sysapi.CloseReason]byte{
 }
 
 // LastWords implements client.Protocol: a CONNACK for who has not got one, else DISCONNECT in version 5.
-func (d *device) LastWords(reason sysapi.CloseReason) []byte {
-	state := d.state.Load()
+func (c *conn) LastWords(reason sysapi.CloseReason) []byte {
+	state := c.state.Load()
 	version := byte(state)
 	if version == 0 {
 		return nil
 	}
 	code := byte(state >> refusalShift)
 	if code == 0 {
-		code = codes[reason]
+		code = reasonCodes[reason]
 	}
 	switch {
 	case code == 0:
 		return nil
-	case state&greeted == 0:
+	case state&connackSent == 0:
 		return mqttwire.AppendConnack(nil, version, false, code, nil)
 	case version == mqttwire.V5:
 		var props []byte
-		if to := d.elsewhere(reason); to != "" {
+		if to := c.elsewhere(reason); to != "" {
 			code, props = mqttwire.CodeUseAnotherServer, mqttwire.AppendProperty(nil, &mqttwire.Property{ID: mqttwire.ServerReference, Data: []byte(to)})
 		}
 		return mqttwire.AppendDisconnect(nil, code, props)
@@ -52,9 +52,9 @@ func (d *device) LastWords(reason sysapi.CloseReason) []byte {
 }
 
 // elsewhere is the address of another server that the client can go to, "" if it is not sent away for that.
-func (d *device) elsewhere(reason sysapi.CloseReason) string {
+func (c *conn) elsewhere(reason sysapi.CloseReason) string {
 	if reason != sysapi.ServerShutdown {
 		return ""
 	}
-	return d.host.Elsewhere()
+	return c.host.Elsewhere()
 }

@@ -23,15 +23,15 @@ const (
 )
 
 // offer gives the client a message of the log, unless it has to wait. plain is its subject. Under the queue's lock.
-func (d *device) offer(m *wire.Msg, plain []byte, sub *subscription) (taken, full, over bool) {
+func (c *conn) offer(m *wire.Msg, plain []byte, sub *subscription) (taken, full, over bool) {
 	header := m.Body[:m.Header]
 	seq := seqOf(header)
 	if seq == 0 {
 		return false, false, false
 	}
-	if d.stored > 1 || sub == nil {
-		if sub = d.match(plain, seq); sub == nil {
-			d.flow.Passed(seq)
+	if c.stored > 1 || sub == nil {
+		if sub = c.match(plain, seq); sub == nil {
+			c.flow.Skip(seq)
 			return false, false, false
 		}
 	}
@@ -40,32 +40,32 @@ func (d *device) offer(m *wire.Msg, plain []byte, sub *subscription) (taken, ful
 		qos = min(qos, max(from, 1))
 	}
 	again := false
-	d.flow.Limit(d.window - d.openElsewhere())
-	switch d.flow.Offer(seq, qos) {
-	case mqttsession.Pass:
+	c.flow.Limit(c.window - c.openElsewhere())
+	switch c.flow.Offer(seq, qos) {
+	case mqttsession.Ignore:
 		return false, false, false
 	case mqttsession.Wait:
-		d.behind, d.blocked, d.waits = true, true, true
+		c.behind, c.blocked, c.waits = true, true, true
 		return false, false, false
-	case mqttsession.Again:
+	case mqttsession.Resend:
 		again = true
 	case mqttsession.Send:
 	}
 	out := mqttwire.Message{QoS: qos, ID: mqttsession.ID(seq), Dup: again}
-	if !d.c.MayReceive(plain) { // a reload may have come between
-		d.flow.Acknowledge(out.ID)
+	if !c.client.MayReceive(plain) { // a reload may have come between
+		c.flow.Acknowledge(out.ID)
 		return false, false, false
 	}
-	if taken, full, over = d.write(m, plain, sub, &out); !taken { // nobody can send it to this client
-		d.flow.Acknowledge(out.ID)
+	if taken, full, over = c.writeMessage(m, plain, sub, &out); !taken { // nobody can send it to this client
+		c.flow.Acknowledge(out.ID)
 	}
 	return taken, full, over
 }
 
 // match is the subscription for a message of the log: the one with the highest QoS.
-func (d *device) match(plain []byte, seq uint64) (best *subscription) {
-	for _, s := range d.subs {
-		if !s.logged() || seq <= s.since || best != nil && best.QoS >= s.QoS || s.anyFirst && plain[0] == '$' {
+func (c *conn) match(plain []byte, seq uint64) (best *subscription) {
+	for _, s := range c.subs {
+		if !s.readsLog() || seq <= s.since || best != nil && best.QoS >= s.QoS || s.leadingWildcard && plain[0] == '$' {
 			continue
 		}
 		if subject.Matches(plain, s.subj) || s.parent && string(plain) == s.subj[:len(s.subj)-len(".>")] {
@@ -76,195 +76,195 @@ func (d *device) match(plain []byte, seq uint64) (best *subscription) {
 }
 
 // read asks for the next messages of the log. Under the queue's lock.
-func (d *device) read() {
-	room := d.room()
-	if d.reading || d.blocked || !d.behind || room == 0 || d.stored == 0 {
+func (c *conn) read() {
+	room := c.room()
+	if c.reading || c.blocked || !c.behind || room == 0 || c.stored == 0 {
 		return
 	}
-	q := nextRequest{Seq: d.flow.Next(), Batch: min(room, readMax), MaxBytes: readBytesMax}
-	for _, s := range d.subs {
-		if !s.logged() {
+	q := batchRequest{Seq: c.flow.Next(), Batch: min(room, readMax), MaxBytes: readBytesMax}
+	for _, s := range c.subs {
+		if !s.readsLog() {
 			continue
 		}
-		q.Subjects = append(q.Subjects, storing+s.subj)
+		q.Subjects = append(q.Subjects, logPrefix+s.subj)
 		if s.parent {
-			q.Subjects = append(q.Subjects, storing+s.subj[:len(s.subj)-len(".>")])
+			q.Subjects = append(q.Subjects, logPrefix+s.subj[:len(s.subj)-len(".>")])
 		}
 	}
-	d.ask(messagesStream, fetched, 0, &q)
-	d.reading, d.behind, d.waits, d.meanwhile = true, false, false, 0
+	c.ask(messagesStream, kindLog, 0, &q)
+	c.reading, c.behind, c.waits, c.meanwhile = true, false, false, 0
 }
 
 // goOnReading asks for more where the client has acknowledged something in this batch.
-func (d *device) goOnReading() {
-	if !d.acked {
+func (c *conn) goOnReading() {
+	if !c.acked {
 		return
 	}
-	d.acked = false
-	q := d.c.Queue()
+	c.acked = false
+	q := c.client.Queue()
 	q.Lock()
 	defer q.Unlock()
 	if !q.Closing() {
-		d.read()
-		d.readPass()
+		c.read()
+		c.readPass()
 	}
 }
 
 // ask reads a stream. The answers come to the device.
-func (d *device) ask(stream string, kind byte, n uint64, q *nextRequest) {
+func (c *conn) ask(stream string, kind byte, n uint64, q *batchRequest) {
 	body, err := json.Marshal(q)
 	if err == nil {
-		d.hub.reader.Request(getFrom(stream), string(d.hub.reply(nil, d.c.ID(), kind, n)), nil, body)
+		c.acct.reader.Request(directGetSubject(stream), string(c.acct.appendReply(nil, c.client.ID(), kind, n)), nil, body)
 	}
 }
 
-// answer handles what the streams tell the device.
-func (d *device) answer(kind byte, n uint64, m *wire.Msg, b *sublist.Batch) {
-	q := d.c.Queue()
+// handleResponse handles what the streams tell the device.
+func (c *conn) handleResponse(kind byte, n uint64, m *wire.Msg, b *sublist.Batch) {
+	q := c.client.Queue()
 	q.Lock()
-	if q.Closing() && kind != saved {
+	if q.Closing() && kind != kindSessionSaved {
 		q.Unlock()
 		return
 	}
 	over := false
 	switch kind {
-	case published, halfStored, completed, keeping:
-		over = d.finished(kind, uint16(n), m)
-	case fetched:
-		over = d.readOn(m)
-	case kept:
-		over = d.retained(n, m)
-	case passing:
-		over = d.passed(n, m)
-	case saved:
-		over = d.wasSaved(m)
-	case finishing:
-		over = d.sendOwn(uint16(n), m)
+	case kindQoS1Stored, kindQoS2Held, kindQoS2Stored, kindRetainedStored:
+		over = c.finished(kind, uint16(n), m)
+	case kindLog:
+		over = c.readOn(m)
+	case kindScan:
+		over = c.retained(n, m)
+	case kindReplay:
+		over = c.passed(n, m)
+	case kindSessionSaved:
+		over = c.wasSaved(m)
+	case kindRefetch:
+		over = c.sendOwn(uint16(n), m)
 	}
 	if q.Promise(b.Now) {
 		b.Touched = append(b.Touched, q)
 	}
-	lost := d.lost
+	lost := c.lost
 	q.Unlock()
 	if over {
 		q.Overflow()
 	}
 	if lost {
-		d.c.LogError(fmt.Sprintf("MQTT client %q is disconnected, so that it publishes again: a message could not be stored", d.id))
-		d.c.Close(sysapi.InternalClient)
+		c.client.LogError(fmt.Sprintf("MQTT client %q is disconnected, so that it publishes again: a message could not be stored", c.id))
+		c.client.Close(sysapi.InternalClient)
 	}
 }
 
 // readOn takes a message that was read from the log, or the end of those asked for.
-func (d *device) readOn(m *wire.Msg) (over bool) {
+func (c *conn) readOn(m *wire.Msg) (over bool) {
 	header := m.Body[:m.Header]
 	if !isStatus(header) {
-		plain, ok := bytes.CutPrefix(wire.Field(header, jsapi.HdrSubject), []byte(storing))
-		if ok && len(plain) > 0 && !d.waits {
-			_, _, over = d.offer(m, plain, nil)
+		plain, ok := bytes.CutPrefix(wire.Field(header, jsapi.HdrSubject), []byte(logPrefix))
+		if ok && len(plain) > 0 && !c.waits {
+			_, _, over = c.offer(m, plain, nil)
 		}
 		return over
 	}
-	if unanswered(header) != nil {
+	if readError(header) != nil {
 		return false // tick asks again
 	}
-	d.reading = false
+	c.reading = false
 	if pending := wire.Field(header, jsapi.HdrNumPending); len(pending) > 0 && string(pending) != "0" {
-		d.behind = true
+		c.behind = true
 	}
-	if d.meanwhile >= d.flow.Next() { // else it was among those that were read
-		d.behind = true
+	if c.meanwhile >= c.flow.Next() { // else it was among those that were read
+		c.behind = true
 	}
-	if !d.behind {
-		d.flow.Missing(math.MaxUint64)
+	if !c.behind {
+		c.flow.DropMissing(math.MaxUint64)
 	}
-	d.read()
+	c.read()
 	return over
 }
 
 // wasSaved sends what waited for the session to be stored.
-func (d *device) wasSaved(m *wire.Msg) (over bool) {
-	d.saving = false
-	d.saves++
-	if failed(m.Body[m.Header:]) {
-		d.savedNow, d.changed = nil, true // the client gets no answer, and asks again; tick stores the session
+func (c *conn) wasSaved(m *wire.Msg) (over bool) {
+	c.saving = false
+	c.saves++
+	if storeFailed(m.Body[m.Header:]) {
+		c.savedNow, c.changed = nil, true // the client gets no answer, and asks again; tick stores the session
 	} else {
-		d.hub.acks.send(d.hub, d.acks)
-		d.acks = nil
+		c.acct.groupAcks.send(c.acct, c.acks)
+		c.acks = nil
 	}
-	over = d.put(d.savedNow)
-	d.savedNow = nil
-	if len(d.savedLater) > 0 && !d.c.Queue().Closing() { // else end stores the last record, or none
-		d.beginSave()
+	over = c.writePacket(c.savedNow)
+	c.savedNow = nil
+	if len(c.savedLater) > 0 && !c.client.Queue().Closing() { // else end stores the last record, or none
+		c.beginSave()
 	}
-	d.readPass()
+	c.readPass()
 	return over
 }
 
-// put writes p to the client. Under the queue's lock.
-func (d *device) put(p []byte) (over bool) {
-	q := d.c.Queue()
+// writePacket writes p to the client. Under the queue's lock.
+func (c *conn) writePacket(p []byte) (over bool) {
+	q := c.client.Queue()
 	if len(p) > 0 && !q.Closing() {
 		_, over = q.Commit(append(q.Reserve(len(p)), p...), len(p))
 	}
 	return over
 }
 
-// acknowledged handles what the client says about messages that it gets with QoS 1 or 2.
-func (d *device) acknowledged(p mqttwire.Packet) error {
-	id, code, err := mqttwire.ParseAck(p, d.version)
+// handleAck handles what the client says about messages that it gets with QoS 1 or 2.
+func (c *conn) handleAck(p mqttwire.Packet) error {
+	id, code, err := mqttwire.ParseAck(p, c.version)
 	if err != nil {
 		return err
 	}
 	if p.Type == mqttwire.Pubrel {
-		return d.release(id)
+		return c.release(id)
 	}
-	q := d.c.Queue()
+	q := c.client.Queue()
 	q.Lock()
 	known, save := false, false
 	switch {
 	case id > mqttsession.IDs && id <= sharedIDs:
-		known = d.passAcked(p.Type, id, code)
+		known = c.passAcked(p.Type, id, code)
 		save = known && p.Type == mqttwire.Pubrec
 	case id > sharedIDs:
-		known = d.finish(p.Type, id, code)
+		known = c.finish(p.Type, id, code)
 		save = known && p.Type == mqttwire.Pubrec
 	case p.Type == mqttwire.Pubrec && code < mqttwire.CodeUnspecified:
-		known = d.flow.Receive(id)
+		known = c.flow.Receive(id)
 		save = known
 	default:
-		known = d.flow.Acknowledge(id)
+		known = c.flow.Acknowledge(id)
 	}
-	d.changed, d.blocked, d.acked = true, false, true
+	c.changed, c.blocked, c.acked = true, false, true
 	q.Unlock()
 	if p.Type == mqttwire.Pubrec && code < mqttwire.CodeUnspecified {
 		answer := byte(mqttwire.CodeSuccess)
 		if !known {
 			answer = mqttwire.CodeIDNotFound
 		}
-		rel := mqttwire.AppendAck(nil, mqttwire.Pubrel, id, answer, d.version)
+		rel := mqttwire.AppendAck(nil, mqttwire.Pubrel, id, answer, c.version)
 		if save {
-			d.save(rel) // or the message would be sent once more after a crash
+			c.save(rel) // or the message would be sent once more after a crash
 		} else {
-			d.c.Reply(rel)
+			c.client.Reply(rel)
 		}
 	}
 	return nil
 }
 
-// needs is the first message of the log that the client still needs.
-func (d *device) needs() uint64 {
-	q := d.c.Queue()
+// firstNeeded is the first message of the log that the client still needs.
+func (c *conn) firstNeeded() uint64 {
+	q := c.client.Queue()
 	q.Lock()
 	defer q.Unlock()
 	first := uint64(math.MaxUint64)
-	for _, g := range d.taken {
+	for _, g := range c.taken {
 		if g.ack == "" && !g.received { // else its consumer needs it
 			first = min(first, g.seq)
 		}
 	}
-	if d.stored == 0 || !d.behind && !d.reading && len(d.flow.Flights) == 0 {
+	if c.stored == 0 || !c.behind && !c.reading && len(c.flow.Flights) == 0 {
 		return first
 	}
-	return min(first, d.flow.Floor+1)
+	return min(first, c.flow.Floor+1)
 }

@@ -32,9 +32,9 @@ type record struct {
 	Floor   uint64               `json:"floor"`
 	Flights []mqttsession.Flight `json:"flights,omitempty"`
 	// Own are messages of groups that this client must finish.
-	Own []ownFlight `json:"own,omitempty"`
+	Own []ownedFlight `json:"own,omitempty"`
 	// Retained are the retained messages that subscriptions still have to get. Earlier versions ignore it.
-	Retained []*pass `json:"retained,omitempty"`
+	Retained []*replay `json:"retained,omitempty"`
 }
 
 type savedFilter struct {
@@ -45,8 +45,8 @@ type savedFilter struct {
 	RetainAsPublished bool   `json:"retain_as_published,omitempty"`
 }
 
-// keyOf names the session of a client: another user has another one.
-func keyOf(user, client string) string {
+// sessionKey names the session of a client: another user has another one.
+func sessionKey(user, client string) string {
 	sum := sha256.Sum256([]byte(user + "\x00" + client))
 	return base32.HexEncoding.WithPadding(base32.NoPadding).EncodeToString(sum[:15])
 }
@@ -66,39 +66,39 @@ func parseRecord(body []byte) (*record, error) {
 	return r, nil
 }
 
-// find returns the record of a session, nil if there is none.
-func (h *Hub) find(ctx context.Context, key string) (*record, error) {
-	err := h.storeLate(ctx, key)
-	if last := h.lateOf(key); last != nil && errors.Is(err, errRefused) { // the disk may be full; the stream has nothing newer
+// findRecord returns the record of a session, nil if there is none.
+func (a *accountState) findRecord(ctx context.Context, key string) (*record, error) {
+	err := a.flushFinal(ctx, key)
+	if last := a.unstoredRecord(key); last != nil && errors.Is(err, errRefused) { // the disk may be full; the stream has nothing newer
 		return parseRecord(last.body)
 	}
 	if err != nil && !errors.Is(err, errRefused) {
 		return nil, err
 	}
-	if !h.mayHave(key) {
+	if !a.mayHaveRecord(key) {
 		return nil, nil
 	}
-	a, err := h.request(ctx, getLast(SessionsStream, session+key), nil, nil)
-	if err != nil || isStatus(a.header) {
+	resp, err := a.request(ctx, lastGetSubject(SessionsStream, sessionPrefix+key), nil, nil)
+	if err != nil || isStatus(resp.header) {
 		return nil, err
 	}
-	return parseRecord(a.body)
+	return parseRecord(resp.body)
 }
 
-// mayHave reports whether a session without a client may be stored. A server that is alone knows them all.
-func (h *Hub) mayHave(key string) bool {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return h.absent[key] != nil || h.spread() || h.foreign.Load()
+// mayHaveRecord reports whether a session without a client may be stored. A server that is alone knows them all.
+func (a *accountState) mayHaveRecord(key string) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.offline[key] != nil || a.clustered() || a.sharedStore.Load()
 }
 
-// forget ends a stored session. The empty record removes itself.
-func (h *Hub) forget(ctx context.Context, key string) error {
-	return h.store(ctx, session+key, lifetime(1), nil)
+// deleteRecord ends a stored session. The empty record removes itself.
+func (a *accountState) deleteRecord(ctx context.Context, key string) error {
+	return a.storeMessage(ctx, sessionPrefix+key, ttlHeader(1), nil)
 }
 
-// lifetime is the header of a message that is stored for so many seconds, 0 for ever.
-func lifetime(seconds uint32) []byte {
+// ttlHeader is the header of a message that is stored for so many seconds, 0 for ever.
+func ttlHeader(seconds uint32) []byte {
 	if seconds == 0 {
 		return nil
 	}
@@ -106,23 +106,23 @@ func lifetime(seconds uint32) []byte {
 }
 
 // lifetime is for how many seconds the session outlives the connection, 0 for ever.
-func (d *device) lifetime() uint32 {
-	if d.expiry == never {
+func (c *conn) lifetime() uint32 {
+	if c.expiry == neverExpires {
 		return 0
 	}
-	return d.expiry
+	return c.expiry
 }
 
 // record is what is stored of the session. Under the queue's lock.
-func (d *device) record(away bool, from uint64, own []ownFlight) []byte {
-	r := record{Away: away, From: from, Own: own, Retained: d.savedPasses(), Format: recordFormat, Client: d.id, User: d.user, Floor: d.flow.Floor, Flights: d.flow.Flights}
-	for _, s := range d.subs {
+func (c *conn) record(away bool, from uint64, own []ownedFlight) []byte {
+	r := record{Away: away, From: from, Own: own, Retained: c.savedPasses(), Format: recordFormat, Client: c.id, User: c.user, Floor: c.flow.Floor, Flights: c.flow.Flights}
+	for _, s := range c.subs {
 		if s != nil {
 			r.Filters = append(r.Filters, savedFilter{string(s.Text), s.QoS, s.id, s.NoLocal, s.RetainAsPublished})
 		}
 	}
 	if away {
-		r.Left, r.Expiry = time.Now().Unix(), d.lifetime()
+		r.Left, r.Expiry = time.Now().Unix(), c.lifetime()
 	}
 	body, err := json.Marshal(&r)
 	if err != nil { // plain fields: it cannot be
@@ -131,49 +131,49 @@ func (d *device) record(away bool, from uint64, own []ownFlight) []byte {
 	return body
 }
 
-// keep stores a session that has not been stored yet. Without it, a client would forget after a crash which messages it has published with QoS 2.
-func (d *device) keep() error {
-	q := d.c.Queue()
+// ensureRecorded stores a session that has not been stored yet. Without it, a client would forget after a crash which messages it has published with QoS 2.
+func (c *conn) ensureRecorded() error {
+	q := c.client.Queue()
 	q.Lock()
 	var body []byte
-	if d.lasting && !d.recorded {
-		d.recorded = true
-		body = d.record(false, 0, d.ownFlights())
+	if c.persistent && !c.recorded {
+		c.recorded = true
+		body = c.record(false, 0, c.ownFlights())
 	}
 	q.Unlock()
 	if body == nil {
 		return nil
 	}
-	if err := d.hub.store(d.c.Context(), session+d.key, nil, body); err != nil {
+	if err := c.acct.storeMessage(c.client.Context(), sessionPrefix+c.key, nil, body); err != nil {
 		return fmt.Errorf("%w: %w", errUnavailable, err)
 	}
 	return nil
 }
 
 // save stores the session and then sends the client after. A clean session is not stored.
-func (d *device) save(after []byte) {
-	q := d.c.Queue()
+func (c *conn) save(after []byte) {
+	q := c.client.Queue()
 	q.Lock()
-	if !d.lasting {
+	if !c.persistent {
 		q.Unlock()
-		d.c.Reply(after)
+		c.client.Reply(after)
 		return
 	}
-	d.savedLater = append(d.savedLater, after...)
-	start := !d.saving
+	c.savedLater = append(c.savedLater, after...)
+	start := !c.saving
 	if start {
-		d.beginSave()
+		c.beginSave()
 	}
 	q.Unlock()
 }
 
 // beginSave stores the session as it is. Under the queue's lock.
-func (d *device) beginSave() {
-	d.saving, d.recorded = true, true
-	d.savedNow, d.savedLater = d.savedLater, nil
-	d.changed = false
-	own := d.ownFlights()
-	d.hub.client.Publish(session+d.key, string(d.hub.reply(nil, d.c.ID(), saved, 0)), nil, d.record(false, 0, own))
+func (c *conn) beginSave() {
+	c.saving, c.recorded = true, true
+	c.savedNow, c.savedLater = c.savedLater, nil
+	c.changed = false
+	own := c.ownFlights()
+	c.acct.client.Publish(sessionPrefix+c.key, string(c.acct.appendReply(nil, c.client.ID(), kindSessionSaved, 0)), nil, c.record(false, 0, own))
 }
 
 func seqOf(header []byte) uint64 {

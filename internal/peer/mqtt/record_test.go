@@ -31,8 +31,8 @@ func TestStoredSession(t *testing.T) {
 	if r, err := parseRecord(nil); r != nil || err != nil {
 		t.Errorf("a session that has ended was read as %+v, %v", r, err)
 	}
-	if keyOf("u", "lamp") != "QBC47TNNIR1EP2OLOME6B2IH" {
-		t.Errorf("the key is %s: sessions of earlier versions are not found", keyOf("u", "lamp"))
+	if sessionKey("u", "lamp") != "QBC47TNNIR1EP2OLOME6B2IH" {
+		t.Errorf("the key is %s: sessions of earlier versions are not found", sessionKey("u", "lamp"))
 	}
 }
 

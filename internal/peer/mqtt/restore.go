@@ -11,87 +11,87 @@ import (
 // loadBatch is how many sessions are read at a time.
 const loadBatch = 1000
 
-// load has all stored sessions wait for their clients.
-func (h *Hub) load(ctx context.Context) error {
-	last, err := h.last(ctx, messagesStream)
+// loadSessions has all stored sessions wait for their clients.
+func (a *accountState) loadSessions(ctx context.Context) error {
+	last, err := a.lastSeq(ctx, messagesStream)
 	if err != nil {
 		return err
 	}
-	defer h.account.Tell(false)
-	q := nextRequest{Seq: 1, Subjects: []string{session + ">"}, Batch: loadBatch, MaxBytes: readBytesMax}
+	defer a.account.Tell(false)
+	q := batchRequest{Seq: 1, Subjects: []string{sessionPrefix + ">"}, Batch: loadBatch, MaxBytes: readBytesMax}
 	for {
-		list, err := h.read(ctx, SessionsStream, &q)
+		list, err := a.readBatch(ctx, SessionsStream, &q)
 		if err != nil || len(list) == 0 {
 			return err
 		}
-		for _, a := range list {
-			key := strings.TrimPrefix(string(wire.Field(a.header, jsapi.HdrSubject)), session)
-			r, err := parseRecord(a.body)
+		for _, resp := range list {
+			key := strings.TrimPrefix(string(wire.Field(resp.header, jsapi.HdrSubject)), sessionPrefix)
+			r, err := parseRecord(resp.body)
 			switch {
 			case err != nil:
-				h.hubs.log.Error("MQTT: a stored session cannot be used: " + err.Error())
-				h.await(key, new(record), 0, 0) // its client is told so
+				a.service.log.Error("MQTT: a stored session cannot be used: " + err.Error())
+				a.addOffline(key, new(record), 0, 0) // its client is told so
 			case r != nil:
-				h.found(key, r, last)
+				a.restoreSession(key, r, last)
 			}
-			q.Seq = seqOf(a.header) + 1
+			q.Seq = seqOf(resp.header) + 1
 		}
 	}
 }
 
-// found has a session wait that was stored before the start, unless its client is connected to another server. last is the newest message
+// restoreSession has a session wait that was stored before the start, unless its client is connected to another server. last is the newest message
 // of the log.
-func (h *Hub) found(key string, r *record, last uint64) {
-	if h.spread() && h.client.Wanted(taking+key) {
+func (a *accountState) restoreSession(key string, r *record, last uint64) {
+	if a.clustered() && a.client.Wanted(takeoverPrefix+key) {
 		return
 	}
-	from, unsearched := firstOwn(r.Own, 0), uint64(0)
+	from, unsearched := firstOwned(r.Own, 0), uint64(0)
 	if r.Floor < last {
 		unsearched = r.Floor + 1
 	}
-	h.await(key, r, from, unsearched)
+	a.addOffline(key, r, from, unsearched)
 }
 
 // searchMax is how many sessions are searched for at a time.
 const searchMax = 5000
 
-// search looks up from which message on restored sessions need the log.
-func (h *Hub) search(ctx context.Context) {
-	var list []*absent
-	h.mu.Lock()
-	for _, a := range h.absent {
-		if a.unsearched.Load() > 0 {
-			if list = append(list, a); len(list) == searchMax {
+// searchLog looks up from which message on restored sessions need the log.
+func (a *accountState) searchLog(ctx context.Context) {
+	var list []*offlineSession
+	a.mu.Lock()
+	for _, o := range a.offline {
+		if o.unsearched.Load() > 0 {
+			if list = append(list, o); len(list) == searchMax {
 				break
 			}
 		}
 	}
-	h.mu.Unlock()
-	for _, a := range list {
-		q := nextRequest{Seq: a.unsearched.Load(), Batch: 1}
-		for _, s := range a.subs {
-			if s.Sink == a {
-				q.Subjects = append(q.Subjects, storing+s.Subject()[len(stored):])
+	a.mu.Unlock()
+	for _, o := range list {
+		q := batchRequest{Seq: o.unsearched.Load(), Batch: 1}
+		for _, s := range o.subs {
+			if s.Sink == o {
+				q.Subjects = append(q.Subjects, logPrefix+s.Subject()[len(republishPrefix):])
 			}
 		}
 		if len(q.Subjects) > 0 {
-			found, err := h.read(ctx, messagesStream, &q)
+			found, err := a.readBatch(ctx, messagesStream, &q)
 			if err != nil {
 				return // the next time
 			}
 			if len(found) > 0 {
-				a.need(seqOf(found[0].header))
+				o.lowerFrom(seqOf(found[0].header))
 			}
 		}
-		a.unsearched.Store(0)
+		o.unsearched.Store(0)
 	}
 }
 
-// need notes that the client needs the message seq.
-func (a *absent) need(seq uint64) {
+// lowerFrom notes that the client needs the message seq.
+func (o *offlineSession) lowerFrom(seq uint64) {
 	for {
-		old := a.from.Load()
-		if old > 0 && old <= seq || a.from.CompareAndSwap(old, seq) {
+		old := o.from.Load()
+		if old > 0 && old <= seq || o.from.CompareAndSwap(old, seq) {
 			return
 		}
 	}

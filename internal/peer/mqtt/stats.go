@@ -23,11 +23,11 @@ type Stats struct {
 }
 
 // Stats sums over all accounts with streams.
-func (h *Hubs) Stats() (all Stats) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	for _, hub := range h.byName {
-		s := hub.stats()
+func (sv *Service) Stats() (all Stats) {
+	sv.mu.Lock()
+	defer sv.mu.Unlock()
+	for _, acct := range sv.accounts {
+		s := acct.stats()
 		all.Connected += s.Connected
 		all.Away += s.Away
 		all.add(&s.Counts)
@@ -35,46 +35,46 @@ func (h *Hubs) Stats() (all Stats) {
 	return all
 }
 
-func (h *Hub) stats() (s Stats) {
-	h.devices.All(func(d *device) bool {
+func (a *accountState) stats() (s Stats) {
+	a.conns.All(func(c *conn) bool {
 		s.Connected++
-		c := d.counted()
-		s.add(&c)
+		counts := c.counted()
+		s.add(&counts)
 		return true
 	})
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	s.Away = len(h.absent)
-	s.add(&h.ended)
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	s.Away = len(a.offline)
+	s.add(&a.closedCounts)
 	return s
 }
 
 // counted is what the connection has received and sent.
-func (d *device) counted() Counts {
-	q := d.c.Queue()
+func (c *conn) counted() Counts {
+	q := c.client.Queue()
 	q.Lock()
 	defer q.Unlock()
-	return d.counts
+	return c.counts
 }
 
 // countReceived publishes what the reader has counted in this batch.
-func (d *device) countReceived() {
-	if d.received == ([3]uint32{}) {
+func (c *conn) countReceived() {
+	if c.received == ([3]uint32{}) {
 		return
 	}
-	q := d.c.Queue()
+	q := c.client.Queue()
 	q.Lock()
-	for qos, n := range d.received {
-		d.counts.Received[qos] += uint64(n)
+	for qos, n := range c.received {
+		c.counts.Received[qos] += uint64(n)
 	}
 	q.Unlock()
-	d.received = [3]uint32{}
+	c.received = [3]uint32{}
 }
 
-// tellStats publishes the figures of the account under the topics that mosquitto has for them, if somebody listens.
-func (h *Hub) tellStats(stored uint64) {
-	o := &h.hubs.options
-	s := h.stats()
+// publishStats publishes the figures of the account under the topics that mosquitto has for them, if somebody listens.
+func (a *accountState) publishStats(stored uint64) {
+	o := &a.service.options
+	s := a.stats()
 	sum := func(n [3]uint64) uint64 { return n[0] + n[1] + n[2] }
 	for _, one := range []struct {
 		topic string
@@ -91,8 +91,8 @@ func (h *Hub) tellStats(stored uint64) {
 		{"publish.messages.sent", sum(s.Sent)},
 		{"store.messages.count", stored},
 	} {
-		if subj := "$SYS.broker." + one.topic; h.client.Wanted(subj) {
-			h.client.Publish(subj, "", nil, fmt.Append(nil, one.value))
+		if subj := "$SYS.broker." + one.topic; a.client.Wanted(subj) {
+			a.client.Publish(subj, "", nil, fmt.Append(nil, one.value))
 		}
 	}
 }

@@ -16,43 +16,43 @@ const (
 
 // Subjects. What follows them is the subject of the message, or a key of the session.
 const (
-	storing   = "$MQTT.msgs."
-	stored    = "$MQTT.sub." // what messagesStream has stored is published again here
-	retaining = "$MQTT.rmsgs."
-	session   = "$MQTT.sess."
-	half      = "$MQTT.qos2.in."
-	answering = "$MQTT.to."
-	pulling   = "$MQTT.pull."
+	logPrefix       = "$MQTT.msgs."
+	republishPrefix = "$MQTT.sub." // what messagesStream has stored is published again here
+	retainedPrefix  = "$MQTT.rmsgs."
+	sessionPrefix   = "$MQTT.sess."
+	qos2Prefix      = "$MQTT.qos2.in."
+	responsePrefix  = "$MQTT.to."
+	pullPrefix      = "$MQTT.pull."
 )
 
-// duplicates is for how long a message with QoS 2 is recognised that a client publishes again after a crash.
-const duplicates = time.Hour
+// duplicateWindow is for how long a message with QoS 2 is recognised that a client publishes again after a crash.
+const duplicateWindow = time.Hour
 
-// streams are the configurations of the three.
-func streams(replicas int) []jsapi.StreamConfig {
+// streamConfigs are the configurations of the three.
+func streamConfigs(replicas int) []jsapi.StreamConfig {
 	base := jsapi.StreamConfig{
 		Storage: jsapi.FileStorage, Retention: jsapi.RetainLimits, Replicas: max(replicas, 1), AllowDirect: true,
 		MaxMsgs: -1, MaxBytes: -1, MaxMsgsPer: 1, MaxMsgSize: -1, MaxConsumers: -1, AllowMsgTTL: true,
 	}
 	messages, retained, sessions := base, base, base
-	messages.Name, messages.Subjects, messages.MaxMsgsPer = messagesStream, []string{storing + ">"}, -1
-	messages.Republish = &jsapi.Republish{Source: storing + ">", Destination: stored + ">"}
-	messages.Duplicates = duplicates
-	retained.Name, retained.Subjects = retainedStream, []string{retaining + ">"}
-	sessions.Name, sessions.Subjects = SessionsStream, []string{session + ">", half + ">"}
+	messages.Name, messages.Subjects, messages.MaxMsgsPer = messagesStream, []string{logPrefix + ">"}, -1
+	messages.Republish = &jsapi.Republish{Source: logPrefix + ">", Destination: republishPrefix + ">"}
+	messages.Duplicates = duplicateWindow
+	retained.Name, retained.Subjects = retainedStream, []string{retainedPrefix + ">"}
+	sessions.Name, sessions.Subjects = SessionsStream, []string{sessionPrefix + ">", qos2Prefix + ">"}
 	return []jsapi.StreamConfig{messages, retained, sessions}
 }
 
-// nextRequest asks for the messages from seq on that any of subjects matches.
-type nextRequest struct {
+// batchRequest asks for the messages from seq on that any of subjects matches.
+type batchRequest struct {
 	Seq      uint64   `json:"seq"`
 	Subjects []string `json:"next_by_subjects"`
 	Batch    int      `json:"batch"`
 	MaxBytes int      `json:"max_bytes"`
 }
 
-func getFrom(stream string) string { return "$JS.API.DIRECT.GET." + stream }
+func directGetSubject(stream string) string { return "$JS.API.DIRECT.GET." + stream }
 
-func getLast(stream, subj string) string {
+func lastGetSubject(stream, subj string) string {
 	return fmt.Sprintf("$JS.API.DIRECT.GET.%s.%s", stream, subj)
 }

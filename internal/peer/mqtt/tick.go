@@ -9,44 +9,44 @@ import (
 // stuckTicks is for how many of them a client waits for an answer.
 const stuckTicks = 4
 
-// tick comes every cleanEvery. It tells the groups that the client is still working, asks again where an answer was lost, and ends a connection
+// tick comes every tickInterval. It tells the groups that the client is still working, asks again where an answer was lost, and ends a connection
 // whose client waits for an acknowledgement that does not come.
-func (d *device) tick(look bool) {
-	q := d.c.Queue()
+func (c *conn) tick(poll bool) {
+	q := c.client.Queue()
 	q.Lock()
 	if q.Closing() { // end stores the last record
 		q.Unlock()
 		return
 	}
-	waits := len(d.owed) > 0
-	if !waits || d.answered != d.answeredThen {
-		d.ticks = 0
+	waits := len(c.owed) > 0
+	if !waits || c.answered != c.answeredThen {
+		c.ticks = 0
 	}
-	d.answeredThen = d.answered
-	d.ticks++
-	stuck := d.ticks > stuckTicks
-	if d.saving && d.savedThen == d.saves { // its answer was lost
-		d.savedLater = append(d.savedNow, d.savedLater...)
-		d.beginSave()
+	c.answeredThen = c.answered
+	c.ticks++
+	stuck := c.ticks > stuckTicks
+	if c.saving && c.savedThen == c.saves { // its answer was lost
+		c.savedLater = append(c.savedNow, c.savedLater...)
+		c.beginSave()
 	}
-	d.savedThen = d.saves
-	if look && waits { // an answer that has not come by the next time was lost with the leader
-		d.ticks = stuckTicks
+	c.savedThen = c.saves
+	if poll && waits { // an answer that has not come by the next time was lost with the leader
+		c.ticks = stuckTicks
 	}
-	if look || d.reading && d.readAt == d.flow.Next() {
-		d.behind, d.reading = true, false
-		d.read()
+	if poll || c.reading && c.readAt == c.flow.Next() {
+		c.behind, c.reading = true, false
+		c.read()
 	}
-	d.readAt = d.flow.Next()
-	d.tickPass(look)
-	d.tickRetained(look)
-	if d.lasting && d.changed && !d.saving {
-		d.beginSave()
+	c.readAt = c.flow.Next()
+	c.tickPass(poll)
+	c.tickRetained(poll)
+	if c.persistent && c.changed && !c.saving {
+		c.beginSave()
 	}
-	d.renew()
+	c.renew()
 	q.Unlock()
 	if stuck {
-		d.c.LogError(fmt.Sprintf("MQTT client %q is disconnected, so that it publishes again: the streams do not answer", d.id))
-		d.c.Close(sysapi.InternalClient)
+		c.client.LogError(fmt.Sprintf("MQTT client %q is disconnected, so that it publishes again: the streams do not answer", c.id))
+		c.client.Close(sysapi.InternalClient)
 	}
 }

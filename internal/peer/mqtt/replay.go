@@ -12,16 +12,16 @@ import (
 	"dunlin/internal/proto/wire"
 )
 
-// pass sends the retained messages to a new subscription with more than QoS 0, as fast as the client acknowledges them. A client has one at a
+// replay sends the retained messages to a new subscription with more than QoS 0, as fast as the client acknowledges them. A client has one at a
 // time; the next one waits until the client has acknowledged all of this.
-type pass struct {
+type replay struct {
 	Filter  string               `json:"filter"`
 	UpTo    uint64               `json:"up_to"`           // the newest retained message when the client subscribed
 	Floor   uint64               `json:"floor,omitempty"` // its place in the stream of retained messages
 	Flights []mqttsession.Flight `json:"flights,omitempty"`
 
 	n       uint64 // tells its answers from those of others
-	flow    mqttsession.Session
+	flow    mqttsession.Cursor
 	reading bool // messages have been asked for
 	waits   bool // the client did not take all of them
 	read    bool // there are no more
@@ -30,19 +30,19 @@ type pass struct {
 }
 
 // newPasses are for the subscriptions at these indexes that may get retained messages with more than QoS 0.
-func (d *device) newPasses(at []int) (list []*pass) {
+func (c *conn) newPasses(at []int) (list []*replay) {
 	for _, i := range at {
-		if s := d.subs[i]; s != nil && s.QoS > 0 {
-			list = append(list, &pass{Filter: string(s.Text)})
+		if s := c.subs[i]; s != nil && s.QoS > 0 {
+			list = append(list, &replay{Filter: string(s.Text)})
 		}
 	}
 	if len(list) == 0 {
 		return nil
 	}
-	d.hub.retained.wait(d.c.Context())
-	last, err := d.hub.last(d.c.Context(), retainedStream)
+	c.acct.retainedStores.wait(c.client.Context())
+	last, err := c.acct.lastSeq(c.client.Context(), retainedStream)
 	if err != nil {
-		d.c.LogError(fmt.Sprintf("MQTT client %q may get retained messages twice: %v", d.id, err))
+		c.client.LogError(fmt.Sprintf("MQTT client %q may get retained messages twice: %v", c.id, err))
 		last = math.MaxUint64
 	}
 	if last == 0 {
@@ -56,77 +56,77 @@ func (d *device) newPasses(at []int) (list []*pass) {
 
 // enterPasses has the client get them. One that has not begun serves the next subscription with its filter, too: a client that subscribes again
 // and again cannot pile them up. Under the queue's lock.
-func (d *device) enterPasses(list []*pass) {
+func (c *conn) enterPasses(list []*replay) {
 	for _, p := range list {
-		later := d.passes[min(1, len(d.passes)):]
-		if i := slices.IndexFunc(later, func(old *pass) bool { return old.Filter == p.Filter }); i >= 0 {
+		later := c.passes[min(1, len(c.passes)):]
+		if i := slices.IndexFunc(later, func(old *replay) bool { return old.Filter == p.Filter }); i >= 0 {
 			later[i].UpTo = p.UpTo
 			continue
 		}
-		d.passCount++
-		p.n = d.passCount
+		c.passCount++
+		p.n = c.passCount
 		p.flow.Floor, p.flow.Flights = p.Floor, p.Flights
-		p.flow.ConnectRetained(d.window)
-		p.flow.Released(func(id uint16) { d.put(mqttwire.AppendAck(nil, mqttwire.Pubrel, id, 0, d.version)) })
-		d.passes = append(d.passes, p)
+		p.flow.ConnectRetained(c.window)
+		p.flow.Released(func(id uint16) { c.writePacket(mqttwire.AppendAck(nil, mqttwire.Pubrel, id, 0, c.version)) })
+		c.passes = append(c.passes, p)
 	}
 }
 
 // dropPasses removes those that have not begun and whose subscription has ended: a client that subscribes to ever new filters cannot pile them up,
 // either. The first one ends by itself. Under the queue's lock, by the reader.
-func (d *device) dropPasses() {
-	if len(d.passes) > 1 {
-		later := slices.DeleteFunc(d.passes[1:], func(p *pass) bool { _, there := d.filters[p.Filter]; return !there })
-		d.passes = d.passes[:1+len(later)]
+func (c *conn) dropPasses() {
+	if len(c.passes) > 1 {
+		later := slices.DeleteFunc(c.passes[1:], func(p *replay) bool { _, there := c.filters[p.Filter]; return !there })
+		c.passes = c.passes[:1+len(later)]
 	}
 }
 
 // savedPasses are the passes as the record of the session has them. Under the queue's lock.
-func (d *device) savedPasses() (list []*pass) {
-	for _, p := range d.passes {
-		list = append(list, &pass{Filter: p.Filter, UpTo: p.UpTo, Floor: p.flow.Floor, Flights: p.flow.Flights})
+func (c *conn) savedPasses() (list []*replay) {
+	for _, p := range c.passes {
+		list = append(list, &replay{Filter: p.Filter, UpTo: p.UpTo, Floor: p.flow.Floor, Flights: p.flow.Flights})
 	}
 	return list
 }
 
 // readPass asks for the next retained messages, if the client takes any. While the session is being stored, it may wait for the answer to its
 // subscription. Under the queue's lock.
-func (d *device) readPass() {
-	for len(d.passes) > 0 && !d.saving {
-		p := d.passes[0]
-		s := d.byFilter(p.Filter)
+func (c *conn) readPass() {
+	for len(c.passes) > 0 && !c.saving {
+		p := c.passes[0]
+		s := c.byFilter(p.Filter)
 		if s != nil && !(p.read && len(p.flow.Flights) == 0) {
-			p.flow.Limit(d.window - len(d.taken) - d.flow.Open())
+			p.flow.Limit(c.window - len(c.taken) - c.flow.Open())
 			if room := p.flow.Room(); room > 0 && !p.reading && !p.read {
 				p.reading, p.waits = true, false
-				d.ask(retainedStream, passing, p.n, s.retainedRequest(p.flow.Next(), min(room, retainedBatch)))
+				c.ask(retainedStream, kindReplay, p.n, s.retainedRequest(p.flow.Next(), min(room, retainedBatch)))
 			}
 			return
 		}
-		d.changed = d.changed || p.sent // or they would come again after a crash
-		if d.passes = d.passes[1:]; len(d.passes) == 0 {
-			d.passes = nil
+		c.changed = c.changed || p.sent // or they would come again after a crash
+		if c.passes = c.passes[1:]; len(c.passes) == 0 {
+			c.passes = nil
 		}
 	}
 }
 
-// tickPass asks again where an answer was lost, or with look may have been. Under the queue's lock.
-func (d *device) tickPass(look bool) {
-	if len(d.passes) == 0 {
+// tickPass asks again where an answer was lost, or with poll may have been. Under the queue's lock.
+func (c *conn) tickPass(poll bool) {
+	if len(c.passes) == 0 {
 		return
 	}
-	p := d.passes[0]
-	if next := p.flow.Next(); p.reading && (look || p.readAt == next) {
+	p := c.passes[0]
+	if next := p.flow.Next(); p.reading && (poll || p.readAt == next) {
 		p.reading = false
-		d.readPass()
+		c.readPass()
 	} else {
 		p.readAt = next
 	}
 }
 
 // byFilter is the subscription with that filter, nil if it has ended. Under the queue's lock.
-func (d *device) byFilter(filter string) *subscription {
-	for _, s := range d.subs {
+func (c *conn) byFilter(filter string) *subscription {
+	for _, s := range c.subs {
 		if s != nil && string(s.Text) == filter {
 			return s
 		}
@@ -135,21 +135,21 @@ func (d *device) byFilter(filter string) *subscription {
 }
 
 // passed takes a retained message, or the end of those asked for. Under the queue's lock.
-func (d *device) passed(n uint64, m *wire.Msg) (over bool) {
-	if len(d.passes) == 0 || d.passes[0].n != n {
+func (c *conn) passed(n uint64, m *wire.Msg) (over bool) {
+	if len(c.passes) == 0 || c.passes[0].n != n {
 		return false
 	}
-	p, header := d.passes[0], m.Body[:m.Header]
-	s := d.byFilter(p.Filter)
-	if s != nil && unanswered(header) != nil {
+	p, header := c.passes[0], m.Body[:m.Header]
+	s := c.byFilter(p.Filter)
+	if s != nil && readError(header) != nil {
 		return false // tick asks again
 	}
 	if isStatus(header) || s == nil {
 		p.reading = false
-		if p.read = p.read || !p.waits && number(wire.Field(header, jsapi.HdrNumPending)) == 0; p.read {
-			p.flow.Missing(math.MaxUint64)
+		if p.read = p.read || !p.waits && leadingNumber(wire.Field(header, jsapi.HdrNumPending)) == 0; p.read {
+			p.flow.DropMissing(math.MaxUint64)
 		}
-		d.readPass()
+		c.readPass()
 		return false
 	}
 	seq := seqOf(header)
@@ -161,8 +161,8 @@ func (d *device) passed(n uint64, m *wire.Msg) (over bool) {
 		return false
 	}
 	plain, ok := s.retainedSubject(m)
-	if !ok || !d.c.MayReceive(plain) {
-		p.flow.Passed(seq)
+	if !ok || !c.client.MayReceive(plain) {
+		p.flow.Skip(seq)
 		return false
 	}
 	out := mqttwire.Message{Retain: true}
@@ -170,23 +170,23 @@ func (d *device) passed(n uint64, m *wire.Msg) (over bool) {
 		out.QoS = min(from, s.QoS)
 	}
 	if out.QoS == 0 {
-		p.flow.Passed(seq)
-		_, _, over = d.write(m, plain, s, &out)
+		p.flow.Skip(seq)
+		_, _, over = c.writeMessage(m, plain, s, &out)
 		return over
 	}
-	out.ID = p.flow.ID(seq)
+	out.ID = p.flow.PacketID(seq)
 	switch p.flow.Offer(seq, out.QoS) {
 	case mqttsession.Wait:
 		p.waits = true
 		return false
-	case mqttsession.Pass:
+	case mqttsession.Ignore:
 		return false
-	case mqttsession.Again:
+	case mqttsession.Resend:
 		out.Dup = true
 	case mqttsession.Send:
 	}
 	p.sent = true
-	sent, _, over := d.write(m, plain, s, &out)
+	sent, _, over := c.writeMessage(m, plain, s, &out)
 	if !sent { // nobody can send it to this client
 		p.flow.Acknowledge(out.ID)
 	}
@@ -194,30 +194,30 @@ func (d *device) passed(n uint64, m *wire.Msg) (over bool) {
 }
 
 // passAcked notes what the client says about a retained message; false if none is open with that packet id. Under the queue's lock.
-func (d *device) passAcked(t mqttwire.Type, id uint16, code byte) (known bool) {
-	if len(d.passes) == 0 {
+func (c *conn) passAcked(t mqttwire.Type, id uint16, code byte) (known bool) {
+	if len(c.passes) == 0 {
 		return false
 	}
-	p := d.passes[0]
+	p := c.passes[0]
 	if t == mqttwire.Pubrec && code < mqttwire.CodeUnspecified {
 		return p.flow.Receive(id)
 	}
 	known = p.flow.Acknowledge(id)
-	d.readPass()
+	c.readPass()
 	return known
 }
 
 // retainedSubject is the subject that a retained message was published to; ok is false if it is not for s.
 func (s *subscription) retainedSubject(m *wire.Msg) (plain []byte, ok bool) {
-	plain, ok = bytes.CutPrefix(wire.Field(m.Body[:m.Header], jsapi.HdrSubject), []byte(retaining))
-	return plain, ok && len(plain) > 0 && len(m.Body) > m.Header && !(s.anyFirst && plain[0] == '$')
+	plain, ok = bytes.CutPrefix(wire.Field(m.Body[:m.Header], jsapi.HdrSubject), []byte(retainedPrefix))
+	return plain, ok && len(plain) > 0 && len(m.Body) > m.Header && !(s.leadingWildcard && plain[0] == '$')
 }
 
 // retainedRequest asks for the retained messages of s from seq on.
-func (s *subscription) retainedRequest(seq uint64, most int) *nextRequest {
-	q := &nextRequest{Seq: seq, Subjects: []string{retaining + s.subj}, Batch: most, MaxBytes: readBytesMax}
+func (s *subscription) retainedRequest(seq uint64, limit int) *batchRequest {
+	q := &batchRequest{Seq: seq, Subjects: []string{retainedPrefix + s.subj}, Batch: limit, MaxBytes: readBytesMax}
 	if s.parent {
-		q.Subjects = append(q.Subjects, retaining+s.subj[:len(s.subj)-len(".>")])
+		q.Subjects = append(q.Subjects, retainedPrefix+s.subj[:len(s.subj)-len(".>")])
 	}
 	return q
 }

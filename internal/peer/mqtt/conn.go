@@ -12,15 +12,15 @@ import (
 	"dunlin/internal/core/mqttsession"
 	"dunlin/internal/core/sublist"
 	"dunlin/internal/peer/client"
-	"dunlin/internal/peer/conn"
+	peerconn "dunlin/internal/peer/conn"
 	"dunlin/internal/proto/mqttwire"
 	"dunlin/internal/proto/sysapi"
 )
 
-// device is one connection.
-type device struct {
-	c    *client.Client
-	host Host
+// conn is one connection.
+type conn struct {
+	client *client.Client
+	host   Host
 	// state is the version of the protocol, whether the CONNACK is out, and the reason code for what the client
 	// is being sent away for, if the reason of the connection does not say that. 0: nobody is to be answered.
 	state atomic.Uint32
@@ -31,13 +31,13 @@ type device struct {
 	id         string
 	user       string
 	will       *mqttwire.Message
-	lasting    bool // the session outlives the connection
+	persistent bool // the session outlives the connection
 	resuming   bool // its subscriptions are being restored
 	expiry     uint32
-	hub        *Hub // nil: the account has no streams, and there is only QoS 0
+	acct       *accountState // nil: the account has no streams, and there is only QoS 0
 	key        string
 	cid        string
-	gone       chan struct{} // closed when the session can go on in another connection
+	detached   chan struct{} // closed when the session can go on in another connection
 	answers    *sublist.Sub  // to its requests with correlation data
 	claimed    *sublist.Sub  // by which other servers take the session over
 	takers     []string      // who has; under the hub's lock
@@ -62,12 +62,12 @@ type device struct {
 	correlation []byte            // of the answer that is being written
 	props       []byte
 	counts      Counts
-	topic       []byte  // of the message that is being written
-	passes      []*pass // retained messages for new subscriptions; the first one is under way
+	topic       []byte    // of the message that is being written
+	passes      []*replay // retained messages for new subscriptions; the first one is under way
 	passCount   uint64
 	// flow is what the client still has to get of the log. Where it is behind, messages wait there; reading says that some have
 	// been asked for, waits that one of them had to wait, and with it all after it, blocked that only an acknowledgement makes room.
-	flow                     mqttsession.Session
+	flow                     mqttsession.Cursor
 	behind, reading, blocked bool
 	waits                    bool
 	meanwhile                uint64 // the newest message that came by itself while others were read
@@ -75,13 +75,13 @@ type device struct {
 	recorded                 bool   // the stream has a record of the session
 	removed                  bool   // the session is to be ended
 	savedNow, savedLater     []byte // for the client, when the session is stored
-	owed                     []awaited
+	owed                     []pendingAck
 	answered, answeredThen   uint64 // acknowledgements so far, and when tick came last
 	saves, savedThen         uint64 // the same of the stored session
 	ticks                    int    // without one, while some were owed
 	readAt                   uint64 // where the session was then
-	half                     map[uint16]*held
-	taken                    map[uint16]*taken // messages of groups, by packet id
+	half                     map[uint16]*heldMessage
+	taken                    map[uint16]*delivery // messages of groups, by packet id
 	sharedID                 uint16
 	acks                     []string // for consumers of groups, when the session is stored
 	heldBytes                int
@@ -89,53 +89,53 @@ type device struct {
 
 // Parts of state.
 const (
-	greeted      = 1 << 8
+	connackSent  = 1 << 8
 	refusalShift = 16
 )
 
-// refuse notes the reason code of the last words.
-func (d *device) refuse(code byte) { d.state.Or(uint32(code) << refusalShift) }
+// setRefusal notes the reason code of the last words.
+func (c *conn) setRefusal(code byte) { c.state.Or(uint32(code) << refusalShift) }
 
 const (
 	// connectMax bounds a CONNECT: nobody has logged in yet.
 	connectMax = 128 << 10
-	// aroundPayload is what a PUBLISH may have beside its payload.
-	aroundPayload = 128 << 10
+	// publishOverheadMax is what a PUBLISH may have beside its payload.
+	publishOverheadMax = 128 << 10
 	// aliasMax is how many topic aliases a client may use.
 	aliasMax = 64
 )
 
 // New makes a client of nc that speaks MQTT.
-func New(nc net.Conn, id uint64, typ client.Type, host Host, group *task.Group, limits *atomic.Pointer[conn.Limits]) *client.Client {
+func New(nc net.Conn, id uint64, typ client.Type, host Host, group *task.Group, limits *atomic.Pointer[peerconn.Limits]) *client.Client {
 	c := client.New(nc, id, typ, host, group, limits)
-	c.Speak(&device{c: c, host: host})
+	c.Speak(&conn{client: c, host: host})
 	return c
 }
 
 // Consume implements client.Protocol.
-func (d *device) Consume(buf []byte) (used, need int) {
-	if d.version != 0 {
-		d.payloadMax = d.c.MaxPayload()
+func (c *conn) Consume(buf []byte) (used, need int) {
+	if c.version != 0 {
+		c.payloadMax = c.client.MaxPayload()
 	}
-	for used < len(buf) && !d.c.Stopped() {
+	for used < len(buf) && !c.client.Stopped() {
 		rest := buf[used:]
-		most := connectMax
-		if d.version != 0 {
-			most = d.payloadMax + aroundPayload
+		limit := connectMax
+		if c.version != 0 {
+			limit = c.payloadMax + publishOverheadMax
 		} else if rest[0] != byte(mqttwire.Connect)<<4 {
-			d.broken(mqttwire.ErrNotMQTT)
+			c.fail(mqttwire.ErrNotMQTT)
 			break
 		}
-		p, size, err := mqttwire.Next(rest, most)
+		p, size, err := mqttwire.Next(rest, limit)
 		if err != nil {
-			d.broken(err)
+			c.fail(err)
 			break
 		}
 		if size == 0 || size > len(rest) {
 			return used, size
 		}
-		if err := d.do(p); err != nil {
-			d.broken(fmt.Errorf("%s refused: %w", p.Type, err))
+		if err := c.handlePacket(p); err != nil {
+			c.fail(fmt.Errorf("%s refused: %w", p.Type, err))
 			break
 		}
 		used += size
@@ -143,32 +143,32 @@ func (d *device) Consume(buf []byte) (used, need int) {
 	return used, 0
 }
 
-// do carries out one packet. An error ends the connection.
-func (d *device) do(p mqttwire.Packet) error {
-	if d.c.Config().Trace {
-		d.c.LogTrace(fmt.Sprintf("<<- [%s %d bytes]", p.Type, len(p.Body)))
+// handlePacket carries out one packet. An error ends the connection.
+func (c *conn) handlePacket(p mqttwire.Packet) error {
+	if c.client.Config().Trace {
+		c.client.LogTrace(fmt.Sprintf("<<- [%s %d bytes]", p.Type, len(p.Body)))
 	}
-	if d.version == 0 {
-		return d.connect(p)
+	if c.version == 0 {
+		return c.connect(p)
 	}
 	switch p.Type {
 	case mqttwire.Publish:
-		return d.publish(p)
+		return c.publish(p)
 	case mqttwire.Subscribe:
-		return d.subscribe(p)
+		return c.subscribe(p)
 	case mqttwire.Unsubscribe:
-		return d.unsubscribe(p)
+		return c.unsubscribe(p)
 	case mqttwire.Pingreq:
 		if p.Flags != 0 || len(p.Body) > 0 {
 			return errUnexpected
 		}
-		d.c.Settle()
-		d.c.Reply(mqttwire.Pong)
+		c.client.Settle()
+		c.client.Reply(mqttwire.Pong)
 		return nil
 	case mqttwire.Disconnect:
-		return d.disconnect(p)
+		return c.disconnect(p)
 	case mqttwire.Puback, mqttwire.Pubrec, mqttwire.Pubrel, mqttwire.Pubcomp:
-		return d.acknowledged(p)
+		return c.handleAck(p)
 	}
 	return errUnexpected
 }
@@ -178,13 +178,13 @@ var (
 	errExpiry     = &mqttwire.Error{Code: mqttwire.CodeProtocolError, Text: "a session that ends with the connection cannot be kept any more"}
 )
 
-// broken ends the connection for a mistake of the client.
-func (d *device) broken(err error) {
+// fail ends the connection for a mistake of the client.
+func (c *conn) fail(err error) {
 	reason := sysapi.ProtocolViolation
 	var e *mqttwire.Error
 	switch {
 	case errors.As(err, &e):
-		d.refuse(e.Code)
+		c.setRefusal(e.Code)
 		switch e.Code {
 		case mqttwire.CodePacketTooLarge:
 			reason = sysapi.MaxPayloadExceeded
@@ -196,45 +196,45 @@ func (d *device) broken(err error) {
 	case errors.Is(err, mqttwire.ErrNotMQTT):
 		reason = sysapi.WrongPort
 	}
-	d.c.Fail(reason, fmt.Sprintf("MQTT client %q: %v", d.id, err))
+	c.client.Fail(reason, fmt.Sprintf("MQTT client %q: %v", c.id, err))
 }
 
 // disconnect ends the connection because the client says so.
-func (d *device) disconnect(p mqttwire.Packet) error {
-	code, expiry, err := mqttwire.ParseDisconnect(p, d.version)
+func (c *conn) disconnect(p mqttwire.Packet) error {
+	code, expiry, err := mqttwire.ParseDisconnect(p, c.version)
 	if err != nil {
 		return err
 	}
 	if expiry != nil {
-		if !d.lasting && *expiry > 0 {
+		if !c.persistent && *expiry > 0 {
 			return errExpiry
 		}
-		q := d.c.Queue()
+		q := c.client.Queue()
 		q.Lock()
-		d.expiry, d.lasting = *expiry, *expiry > 0
+		c.expiry, c.persistent = *expiry, *expiry > 0
 		q.Unlock()
 	}
 	if code != mqttwire.CodeDisconnectWithWill {
-		d.will = nil
+		c.will = nil
 	}
-	d.c.Leave() // first: what comes now must stay for the session, and not count as something that this client cannot get
-	d.state.Store(0)
+	c.client.Leave() // first: what comes now must stay for the session, and not count as something that this client cannot get
+	c.state.Store(0)
 	return nil
 }
 
 // EndBatch implements client.Protocol.
-func (d *device) EndBatch() {
-	d.countReceived()
-	d.goOnReading()
-	d.Rest()
+func (c *conn) EndBatch() {
+	c.countReceived()
+	c.goOnReading()
+	c.Rest()
 }
 
 // Rest implements client.Protocol.
-func (d *device) Rest() {
-	bufpool.Put(d.scratch)
-	d.scratch, d.subj = nil, nil
-	if cap(d.subjTopic) > topicKept {
-		d.subjTopic = nil
+func (c *conn) Rest() {
+	bufpool.Put(c.scratch)
+	c.scratch, c.subj = nil, nil
+	if cap(c.subjTopic) > topicBufferMax {
+		c.subjTopic = nil
 	}
 }
 
@@ -242,37 +242,37 @@ func (d *device) Rest() {
 const scratchMin = 16 << 10
 
 // makeRoom makes room in scratch for a message. Those before it are delivered if they have to go.
-func (d *device) makeRoom(n int) {
-	if cap(d.scratch)-len(d.scratch) >= n {
+func (c *conn) makeRoom(n int) {
+	if cap(c.scratch)-len(c.scratch) >= n {
 		return
 	}
-	d.c.Settle()
-	d.subj = nil
-	if d.scratch = d.scratch[:0]; cap(d.scratch) < n {
-		d.Rest()
-		d.scratch = bufpool.Get(max(n, scratchMin))
+	c.client.Settle()
+	c.subj = nil
+	if c.scratch = c.scratch[:0]; cap(c.scratch) < n {
+		c.Rest()
+		c.scratch = bufpool.Get(max(n, scratchMin))
 	}
 }
 
 // Left implements client.Protocol: it publishes the will.
-func (d *device) Left(sysapi.CloseReason) {
-	if w := d.will; w != nil {
-		d.will = nil
-		if err := d.bequeath(w); err != nil {
-			d.c.LogError(fmt.Sprintf("MQTT client %q: its will was not published: %v", d.id, err))
+func (c *conn) Left(sysapi.CloseReason) {
+	if w := c.will; w != nil {
+		c.will = nil
+		if err := c.publishWill(w); err != nil {
+			c.client.LogError(fmt.Sprintf("MQTT client %q: its will was not published: %v", c.id, err))
 		}
 	}
-	d.end()
+	c.end()
 }
 
 // keepAlive closes the connection when the client has been silent for one and a half of its interval.
-func (d *device) keepAlive(seconds uint16) {
+func (c *conn) keepAlive(seconds uint16) {
 	if seconds == 0 {
-		d.c.Queue().StopTimer()
+		c.client.Queue().StopTimer()
 		return
 	}
-	d.c.Watch(time.Duration(seconds)*time.Second*3/2, func() {
-		d.c.Stale()
-		d.c.Close(sysapi.StaleConnection)
+	c.client.Watch(time.Duration(seconds)*time.Second*3/2, func() {
+		c.client.Stale()
+		c.client.Close(sysapi.StaleConnection)
 	})
 }

@@ -11,85 +11,85 @@ import (
 )
 
 // Plain implements client.Protocol.
-func (d *device) Plain(subj []byte) []byte {
-	plain, _ := bytes.CutPrefix(subj, []byte(stored))
+func (c *conn) Plain(subj []byte) []byte {
+	plain, _ := bytes.CutPrefix(subj, []byte(republishPrefix))
 	return plain
 }
 
 // Append implements client.Protocol.
-func (d *device) Append(m *wire.Msg, s *sublist.Sub, own bool) (taken, full, over bool) {
-	sub, fromLog := d.bySid(s.Sid())
+func (c *conn) Append(m *wire.Msg, s *sublist.Sub, own bool) (taken, full, over bool) {
+	sub, fromLog := c.bySid(s.Sid())
 	if sub == nil {
 		return false, false, false
 	}
 	plain := m.Subject
 	if fromLog {
-		plain = d.Plain(plain)
+		plain = c.Plain(plain)
 	}
-	if own && sub.NoLocal || sub.anyFirst && plain[0] == '$' {
+	if own && sub.NoLocal || sub.leadingWildcard && plain[0] == '$' {
 		return false, false, false
 	}
-	if fromLog && !sub.logged() {
+	if fromLog && !sub.readsLog() {
 		return false, false, false // the group's consumer delivers it, or the client has gone back to QoS 0; this says that it is wanted
 	}
 	if fromLog {
-		if d.reading || d.behind { // it is read in its turn
-			d.meanwhile = max(d.meanwhile, seqOf(m.Body[:m.Header]))
+		if c.reading || c.behind { // it is read in its turn
+			c.meanwhile = max(c.meanwhile, seqOf(m.Body[:m.Header]))
 			return false, false, false
 		}
-		return d.offer(m, plain, sub)
+		return c.offer(m, plain, sub)
 	}
 	if qos, _ := mqttwire.PublishedQoS(m.Body[:m.Header]); qos > 0 && sub.QoS > 0 {
 		return false, false, false // it comes from the log
 	}
-	return d.write(m, plain, sub, new(mqttwire.Message))
+	return c.writeMessage(m, plain, sub, new(mqttwire.Message))
 }
 
 // bySid is the subscription with a sid on the NATS side, nil if it has ended; fromLog if that is for what the log has stored.
-func (d *device) bySid(sid string) (sub *subscription, fromLog bool) {
+func (c *conn) bySid(sid string) (sub *subscription, fromLog bool) {
 	at := 0
-	for _, c := range []byte(sid) {
-		if c > '9' { // a mark
-			fromLog = fromLog || c == storedMark
+	for _, char := range []byte(sid) {
+		if char > '9' { // a mark
+			fromLog = fromLog || char == storedMark
 			continue
 		}
-		at = at*10 + int(c-'0')
+		at = at*10 + int(char-'0')
 	}
-	if at >= len(d.subs) {
+	if at >= len(c.subs) {
 		return nil, false
 	}
-	return d.subs[at], fromLog
+	return c.subs[at], fromLog
 }
 
 // publishRoom is what a PUBLISH with QoS 0 has beside its topic and payload, at most: flags, its length and that of the topic.
 const publishRoom = 1 + 4 + 2
 
 // AppendRun implements client.Protocol. It takes messages without properties.
-func (d *device) AppendRun(run []wire.Msg, s *sublist.Sub, own bool) (taken int, ok bool) {
-	sub, fromLog := d.bySid(s.Sid())
-	if sub == nil || fromLog || sub.anyFirst || own && sub.NoLocal || byte(d.state.Load()) != mqttwire.V311 {
+func (c *conn) AppendRun(run []wire.Msg, s *sublist.Sub, own bool) (taken int, ok bool) {
+	sub, fromLog := c.bySid(s.Sid())
+	if sub == nil || fromLog || sub.leadingWildcard || own && sub.NoLocal || byte(c.state.Load()) != mqttwire.V311 {
 		return 0, false
 	}
-	most := 0
+	limit := 0
 	for i := range run {
 		m := &run[i]
 		if qos, _ := mqttwire.PublishedQoS(m.Body[:m.Header]); qos > 0 && sub.QoS > 0 {
 			return 0, false
 		}
-		most += publishRoom + len(m.Subject) + len(m.Body) - m.Header
+		limit += publishRoom + len(m.Subject) + len(m.Body) - m.Header
 	}
-	q := d.c.Queue()
-	if !q.Fits(most) {
+	q := c.client.Queue()
+	if !q.Fits(limit) {
 		return 0, false
 	}
 	var out mqttwire.Message
-	buf, body, known := q.Reserve(most), 0, false
+	buf, body, known := q.Reserve(limit), 0, false
 	before := len(buf)
 	for i := range run {
 		m := &run[i]
 		if i == 0 || !m.Again {
-			if out.Topic, known = mqttwire.AppendTopic(d.topic[:0], m.Subject); cap(out.Topic) <= topicKept {
-				d.topic = out.Topic
+			if out.Topic, known = mqttwire.AppendTopic(c.topic[:0], m.Subject); cap(out.Topic) <= topicBufferMax {
+				c.topic = out.Topic
 			}
 		}
 		if !known {
@@ -102,66 +102,66 @@ func (d *device) AppendRun(run []wire.Msg, s *sublist.Sub, own bool) (taken int,
 	}
 	q.Commit(buf, len(buf)-before)
 	q.CountOut(int64(taken), int64(body))
-	d.counts.Sent[0] += uint64(taken)
+	c.counts.Sent[0] += uint64(taken)
 	return taken, true
 }
 
-// topicKept is the longest buffer for topics that a client keeps.
-const topicKept = 256
+// topicBufferMax is the longest buffer for topics that a client keeps.
+const topicBufferMax = 256
 
-// write sends the client m, which has the subject plain, as sub wants it; out has the rest. Under the queue's lock.
-func (d *device) write(m *wire.Msg, plain []byte, sub *subscription, out *mqttwire.Message) (taken, full, over bool) {
-	topic, ok := mqttwire.AppendTopic(d.topic[:0], plain)
+// writeMessage sends the client m, which has the subject plain, as sub wants it; out has the rest. Under the queue's lock.
+func (c *conn) writeMessage(m *wire.Msg, plain []byte, sub *subscription, out *mqttwire.Message) (taken, full, over bool) {
+	topic, ok := mqttwire.AppendTopic(c.topic[:0], plain)
 	if !ok {
 		return false, false, false
 	}
-	if cap(topic) <= topicKept {
-		d.topic = topic
+	if cap(topic) <= topicBufferMax {
+		c.topic = topic
 	}
 	out.Topic, out.Payload = topic, m.Body[m.Header:]
-	version, fresh := byte(d.state.Load()), false
+	version, fresh := byte(c.state.Load()), false
 	if version == mqttwire.V5 {
-		if out.Props, ok = d.properties(m, sub); !ok {
+		if out.Props, ok = c.properties(m, sub); !ok {
 			return false, false, false
 		}
-		fresh = d.alias(out)
+		fresh = c.alias(out)
 	}
 	size := mqttwire.PublishSize(out, version)
-	if version == 0 || size > d.packetMax {
+	if version == 0 || size > c.packetMax {
 		if fresh { // the client does not learn the number
-			delete(d.told, string(topic))
+			delete(c.told, string(topic))
 		}
 		return false, false, false
 	}
-	q := d.c.Queue()
+	q := c.client.Queue()
 	q.CountOut(1, int64(len(out.Payload)))
-	d.counts.Sent[out.QoS]++
+	c.counts.Sent[out.QoS]++
 	full, over = q.Commit(mqttwire.AppendPublish(q.Reserve(size), out, version), size)
 	return true, full, over
 }
 
 // properties are those that a message has in version 5; false if it has expired.
-func (d *device) properties(m *wire.Msg, sub *subscription) (props []byte, fresh bool) {
-	d.props = d.props[:0]
-	if m.Header == 0 && len(m.Reply) == 0 && sub.id == 0 && d.correlation == nil {
+func (c *conn) properties(m *wire.Msg, sub *subscription) (props []byte, fresh bool) {
+	c.props = c.props[:0]
+	if m.Header == 0 && len(m.Reply) == 0 && sub.id == 0 && c.correlation == nil {
 		return nil, true
 	}
-	if d.correlation != nil {
-		d.props = mqttwire.AppendProperty(d.props, &mqttwire.Property{ID: mqttwire.CorrelationData, Data: d.correlation})
+	if c.correlation != nil {
+		c.props = mqttwire.AppendProperty(c.props, &mqttwire.Property{ID: mqttwire.CorrelationData, Data: c.correlation})
 	}
 	if sub.id != 0 {
-		d.props = mqttwire.AppendProperty(d.props, &mqttwire.Property{ID: mqttwire.SubscriptionID, Num: sub.id})
+		c.props = mqttwire.AppendProperty(c.props, &mqttwire.Property{ID: mqttwire.SubscriptionID, Num: sub.id})
 	}
 	if len(m.Reply) > 0 && !bytes.Contains(m.Body[:m.Header], []byte(mqttwire.FieldResponse)) {
 		if topic, ok := mqttwire.AppendTopic(nil, first(responseSubject(m.Reply))); ok {
-			d.props = mqttwire.AppendProperty(d.props, &mqttwire.Property{ID: mqttwire.ResponseTopic, Data: topic})
+			c.props = mqttwire.AppendProperty(c.props, &mqttwire.Property{ID: mqttwire.ResponseTopic, Data: topic})
 		}
 	}
 	if m.Header == 0 {
-		return d.props, true
+		return c.props, true
 	}
-	d.props, fresh = mqttwire.AppendProperties(d.props, m.Body[:m.Header], age(m.Body[:m.Header]))
-	return d.props, fresh
+	c.props, fresh = mqttwire.AppendProperties(c.props, m.Body[:m.Header], age(m.Body[:m.Header]))
+	return c.props, fresh
 }
 
 func first(subj, _ []byte) []byte { return subj }

@@ -17,14 +17,14 @@ const (
 
 // Flight is a message behind the session's place.
 type Flight struct {
-	Seq   uint64 `json:"s"`
-	State State  `json:"t,omitempty"`
-	QoS   byte   `json:"-"` // of this connection
-	here  bool   // it was sent in this connection
+	Seq     uint64 `json:"s"`
+	State   State  `json:"t,omitempty"`
+	QoS     byte   `json:"-"` // of this connection
+	current bool   // it was sent in this connection
 }
 
-// Session is the place of one client in the log, or in the stream of retained messages.
-type Session struct {
+// Cursor is the place of one client in the log, or in the stream of retained messages.
+type Cursor struct {
 	Floor   uint64   // the client has finished with everything up to here
 	Flights []Flight // behind it, by sequence
 	window  int
@@ -45,15 +45,15 @@ const (
 // ID is the packet id of a message of the log.
 func ID(seq uint64) uint16 { return uint16(seq%IDs) + 1 }
 
-// ID is the packet id of a message.
-func (s *Session) ID(seq uint64) uint16 {
+// PacketID is the packet id of a message.
+func (s *Cursor) PacketID(seq uint64) uint16 {
 	if s.retained {
 		return uint16(IDs + seq%RetainedIDs + 1)
 	}
 	return ID(seq)
 }
 
-func (s *Session) ids() uint64 {
+func (s *Cursor) idCount() uint64 {
 	if s.retained {
 		return RetainedIDs
 	}
@@ -61,12 +61,12 @@ func (s *Session) ids() uint64 {
 }
 
 // Connect begins a connection whose client takes window unacknowledged messages at a time.
-func (s *Session) Connect(window int) {
+func (s *Cursor) Connect(window int) {
 	s.window, s.open, s.earlier, s.next = window, 0, 0, s.Floor+1
 	for i := range s.Flights {
 		f := &s.Flights[i]
-		f.here = f.State == Received // its PUBREL goes out at once
-		if f.here {
+		f.current = f.State == Received // its PUBREL goes out at once
+		if f.current {
 			s.open++
 		} else if f.State == Sent {
 			s.earlier++
@@ -75,112 +75,112 @@ func (s *Session) Connect(window int) {
 }
 
 // ConnectRetained is Connect for the stream of retained messages.
-func (s *Session) ConnectRetained(window int) {
+func (s *Cursor) ConnectRetained(window int) {
 	s.retained = true
 	s.Connect(window)
 }
 
 // Released calls fn with the packet id of each message that waits for PUBCOMP.
-func (s *Session) Released(fn func(id uint16)) {
+func (s *Cursor) Released(fn func(id uint16)) {
 	for i := range s.Flights {
 		if s.Flights[i].State == Received {
-			fn(s.ID(s.Flights[i].Seq))
+			fn(s.PacketID(s.Flights[i].Seq))
 		}
 	}
 }
 
 // Next is where reading the log goes on.
-func (s *Session) Next() uint64 { return s.next }
+func (s *Cursor) Next() uint64 { return s.next }
 
 // Open is how many messages the client has to acknowledge.
-func (s *Session) Open() int { return s.open }
+func (s *Cursor) Open() int { return s.open }
 
 // Full reports whether the client takes no more messages before it acknowledges one.
-func (s *Session) Full() bool { return s.open >= s.window }
+func (s *Cursor) Full() bool { return s.open >= s.window }
 
 // Limit changes how many unacknowledged messages the client takes.
-func (s *Session) Limit(window int) { s.window = window }
+func (s *Cursor) Limit(window int) { s.window = window }
 
 // Room is how many messages the client takes now.
-func (s *Session) Room() int { return max(s.window-s.open, 0) }
+func (s *Cursor) Room() int { return max(s.window-s.open, 0) }
 
-// Offer is what to do with a message of the log.
-type Offer uint8
+// Verdict is what to do with a message of the log.
+type Verdict uint8
 
 // The answers.
 const (
-	Pass  Offer = iota // the client has it, or is getting it
-	Send               // it goes out now
-	Again              // the same, marked as a duplicate
-	Wait               // the client takes no more; it is offered again later
+	Ignore Verdict = iota // the client has it, or is getting it
+	Send                  // it goes out now
+	Resend                // the same, marked as a duplicate
+	Wait                  // the client takes no more; it is offered again later
 )
 
 // Offer decides about the message seq. Messages are offered in their order; after one that has to wait, it comes next.
-func (s *Session) Offer(seq uint64, qos byte) Offer {
-	s.Missing(seq)
+func (s *Cursor) Offer(seq uint64, qos byte) Verdict {
+	s.DropMissing(seq)
 	if seq < s.next {
-		return Pass
+		return Ignore
 	}
 	at, known := len(s.Flights), false
 	if at > 0 && seq <= s.Flights[at-1].Seq {
-		at, known = s.place(seq)
+		at, known = s.search(seq)
 	}
-	if known && (s.Flights[at].State == Done || s.Flights[at].here) {
+	if known && (s.Flights[at].State == Done || s.Flights[at].current) {
 		s.next = seq + 1
-		return Pass
+		return Ignore
 	}
-	if s.Full() || s.clashes(seq) {
+	if s.Full() || s.idInUse(seq) {
 		return Wait
 	}
 	s.next = seq + 1
 	s.open++
 	if known {
-		s.Flights[at].QoS, s.Flights[at].here = qos, true
+		s.Flights[at].QoS, s.Flights[at].current = qos, true
 		s.earlier--
-		return Again
+		return Resend
 	}
-	s.Flights = slices.Insert(s.Flights, at, Flight{Seq: seq, QoS: qos, here: true})
+	s.Flights = slices.Insert(s.Flights, at, Flight{Seq: seq, QoS: qos, current: true})
 	return Send
 }
 
-// place is where the flight seq is, or would be.
-func (s *Session) place(seq uint64) (at int, known bool) {
+// search is where the flight seq is, or would be.
+func (s *Cursor) search(seq uint64) (at int, known bool) {
 	return slices.BinarySearchFunc(s.Flights, seq, func(f Flight, seq uint64) int { return cmp.Compare(f.Seq, seq) })
 }
 
-// clashes reports whether an earlier message still has the packet id of seq.
-func (s *Session) clashes(seq uint64) bool {
-	if len(s.Flights) == 0 || seq-s.Flights[0].Seq < s.ids() {
+// idInUse reports whether an earlier message still has the packet id of seq.
+func (s *Cursor) idInUse(seq uint64) bool {
+	if len(s.Flights) == 0 || seq-s.Flights[0].Seq < s.idCount() {
 		return false
 	}
-	f := s.find(s.ID(seq))
+	f := s.find(s.PacketID(seq))
 	return f != nil && f.Seq != seq
 }
 
-// Missing notes that the log has no more messages before seq than were offered: those that an earlier connection has sent are gone.
-func (s *Session) Missing(seq uint64) {
+// DropMissing notes that the log has no more messages before seq than were offered: those that an earlier connection has sent are gone.
+func (s *Cursor) DropMissing(seq uint64) {
 	if s.earlier == 0 {
 		return
 	}
 	for i := range s.Flights {
-		if f := &s.Flights[i]; f.Seq < seq && f.State == Sent && !f.here {
+		if f := &s.Flights[i]; f.Seq < seq && f.State == Sent && !f.current {
 			f.State = Done
 			s.earlier--
 		}
 	}
-	s.settle()
+	s.advanceFloor()
 }
 
-// Passed notes that there is nothing for the client up to seq.
-func (s *Session) Passed(seq uint64) {
+// Skip notes that there is nothing for the client up to seq.
+func (s *Cursor) Skip(seq uint64) {
 	s.next = max(s.next, seq+1)
-	s.settle()
+	s.advanceFloor()
 }
 
 // find returns the open message with a packet id, nil if there is none.
-func (s *Session) find(id uint16) *Flight {
+func (s *Cursor) find(id uint16) *Flight {
 	for i := range s.Flights {
-		if f := &s.Flights[i]; f.here && f.State != Done && s.ID(f.Seq) == id {
+		if f := &s.Flights[i]; f.current && f.State != Done && s.PacketID(f.Seq) == id {
 			return f
 		}
 	}
@@ -188,19 +188,19 @@ func (s *Session) find(id uint16) *Flight {
 }
 
 // Acknowledge notes the PUBACK for a message with QoS 1, or the PUBCOMP for one with QoS 2; false if none is open with that packet id.
-func (s *Session) Acknowledge(id uint16) bool {
+func (s *Cursor) Acknowledge(id uint16) bool {
 	f := s.find(id)
 	if f == nil {
 		return false
 	}
 	f.State = Done
 	s.open--
-	s.settle()
+	s.advanceFloor()
 	return true
 }
 
 // Receive notes the PUBREC for a message with QoS 2; false if none is open with that packet id.
-func (s *Session) Receive(id uint16) bool {
+func (s *Cursor) Receive(id uint16) bool {
 	f := s.find(id)
 	if f == nil {
 		return false
@@ -209,8 +209,8 @@ func (s *Session) Receive(id uint16) bool {
 	return true
 }
 
-// settle moves the floor over what is finished.
-func (s *Session) settle() {
+// advanceFloor moves the floor over what is finished.
+func (s *Cursor) advanceFloor() {
 	n := 0
 	for n < len(s.Flights) && s.Flights[n].State == Done {
 		s.Floor = s.Flights[n].Seq

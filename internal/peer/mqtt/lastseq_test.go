@@ -9,7 +9,7 @@ import (
 // TestNewest: clients that come while a question is open share the next one, whose answer is newer than they are.
 func TestNewest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var n newest
+		var n lastSeqQuery
 		asked, answers := uint64(0), make(chan struct{})
 		ask := func() (uint64, error) {
 			asked++

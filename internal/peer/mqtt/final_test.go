@@ -25,15 +25,15 @@ func TestGroupAcksAreRepeated(t *testing.T) {
 				m.Respond(nil, nil)
 			}
 		})
-		h := NewHubs(group, slog.New(slog.DiscardHandler), "S", Options{}).Of(acc)
-		h.acks.send(h, []string{"$JS.ACK.1"})
+		a := NewService(group, slog.New(slog.DiscardHandler), "S", Options{}).AddAccount(acc)
+		a.groupAcks.send(a, []string{"$JS.ACK.1"})
 		for want := 1; want <= 2; want++ {
 			synctest.Wait()
 			if got != want {
 				t.Fatalf("the consumer got %d acknowledgements, expected %d", got, want)
 			}
-			time.Sleep(2 * cleanSoon)
-			h.acks.repeat(h)
+			time.Sleep(2 * retryInterval)
+			a.groupAcks.repeat(a)
 		}
 		synctest.Wait()
 		if got != 2 {
@@ -45,10 +45,10 @@ func TestGroupAcksAreRepeated(t *testing.T) {
 // TestLateRecords: while the stream refuses the last record of a session, the messages that it is about stay with the client. A session that ends
 // meanwhile does not come back.
 func TestLateRecords(t *testing.T) {
-	for name, end := range map[string]func(*Hub) error{
-		"stored":  func(*Hub) error { return nil },
-		"expired": func(h *Hub) error { h.expire(); return nil },
-		"removed": func(h *Hub) error { return h.remove(context.Background(), "key") },
+	for name, end := range map[string]func(*accountState) error{
+		"stored":  func(*accountState) error { return nil },
+		"expired": func(a *accountState) error { a.expireSessions(); return nil },
+		"removed": func(a *accountState) error { return a.removeSession(context.Background(), "key") },
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -61,7 +61,7 @@ func TestLateRecords(t *testing.T) {
 					m.Respond(nil, nil)
 				})
 				streams.Subscribe("$JS.API.DIRECT.GET.>", "", func(m *local.Msg) { m.Respond(nil, []byte(last)) })
-				streams.Subscribe(session+"key", "", func(m *local.Msg) {
+				streams.Subscribe(sessionPrefix+"key", "", func(m *local.Msg) {
 					if full {
 						m.Respond(nil, []byte(`{"error":{}}`))
 						return
@@ -69,31 +69,31 @@ func TestLateRecords(t *testing.T) {
 					last = string(m.Payload)
 					m.Respond(nil, []byte(`{}`))
 				})
-				h := NewHubs(group, slog.New(slog.DiscardHandler), "S", Options{}).Of(acc)
-				h.open.Store(true)
+				a := NewService(group, slog.New(slog.DiscardHandler), "S", Options{}).AddAccount(acc)
+				a.prepared.Store(true)
 				body := `{"format":1,"client":"c"}`
-				if err := h.storeLast("key", &lastRecord{body: []byte(body), acks: []string{"$JS.ACK.1"}}); !errors.Is(err, errRefused) {
+				if err := a.storeFinal("key", &finalRecord{body: []byte(body), acks: []string{"$JS.ACK.1"}}); !errors.Is(err, errRefused) {
 					t.Fatalf("storing to a full disk: %v", err)
 				}
-				if r, err := h.find(t.Context(), "key"); err != nil || r == nil || r.Client != "c" {
+				if r, err := a.findRecord(t.Context(), "key"); err != nil || r == nil || r.Client != "c" {
 					t.Errorf("the client comes back to %+v, %v", r, err)
 				}
-				h.leave("key", &record{Left: 1, Expiry: 1}, 0)
-				h.repeatLate(t.Context())
+				a.announceOffline("key", &record{Left: 1, Expiry: 1}, 0)
+				a.retryUnconfirmed(t.Context())
 				synctest.Wait()
-				if !slices.Equal(acks, []string{stillWorks}) {
+				if !slices.Equal(acks, []string{ackInProgress}) {
 					t.Errorf("the consumer got %q before the session was stored", acks)
 				}
-				if err := end(h); err != nil && !errors.Is(err, errRefused) {
+				if err := end(a); err != nil && !errors.Is(err, errRefused) {
 					t.Error(err)
 				}
 				full = false
-				h.repeatLate(t.Context())
+				a.retryUnconfirmed(t.Context())
 				synctest.Wait()
 				if want := map[bool]string{true: body}[name == "stored"]; last != want {
 					t.Errorf("the session is stored as %q, expected %q", last, want)
 				}
-				if acks[len(acks)-1] != ackFinished {
+				if acks[len(acks)-1] != ackDone {
 					t.Errorf("the consumer got %q", acks)
 				}
 			})
@@ -108,12 +108,12 @@ func TestReceivedIsHeldOn(t *testing.T) {
 		defer group.Close()
 		consumer, got := local.New(acc, group, "", 1), ""
 		consumer.Subscribe("$JS.ACK.1", "", func(m *local.Msg) { got = string(m.Payload) })
-		d := &device{hub: NewHubs(group, slog.New(slog.DiscardHandler), "S", Options{}).Of(acc), lasting: true}
-		d.taken = map[uint16]*taken{7: {ack: "$JS.ACK.1", seq: 3, qos: 2, received: true}}
-		d.ownFlights() // for the record
-		d.renew()
+		c := &conn{acct: NewService(group, slog.New(slog.DiscardHandler), "S", Options{}).AddAccount(acc), persistent: true}
+		c.taken = map[uint16]*delivery{7: {ack: "$JS.ACK.1", seq: 3, qos: 2, received: true}}
+		c.ownFlights() // for the record
+		c.renew()
 		synctest.Wait()
-		if got != stillWorks {
+		if got != ackInProgress {
 			t.Errorf("the consumer got %q", got)
 		}
 	})

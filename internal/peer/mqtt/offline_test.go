@@ -7,7 +7,7 @@ import (
 
 // TestPassed: with publishers of QoS 2, messages stay a minute longer than they are needed.
 func TestPassed(t *testing.T) {
-	var p passed
+	var p purgeDelay
 	start := time.Unix(1000, 0)
 	for _, c := range []struct {
 		after   time.Duration
@@ -18,7 +18,7 @@ func TestPassed(t *testing.T) {
 		{0, 10, false, 10}, {5 * time.Second, 20, true, 0}, {10 * time.Second, 30, true, 0}, {64 * time.Second, 40, true, 0},
 		{65 * time.Second, 50, true, 20}, {66 * time.Second, 60, true, 0}, {3 * time.Minute, 70, true, 60}, {4 * time.Minute, 80, false, 80},
 	} {
-		if got := p.since(start.Add(c.after), c.needed, c.repeats); got != c.want {
+		if got := p.advance(start.Add(c.after), c.needed, c.repeats); got != c.want {
 			t.Errorf("after %s the log stays from %d, want %d", c.after, got, c.want)
 		}
 	}

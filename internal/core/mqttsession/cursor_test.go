@@ -11,7 +11,7 @@ import (
 type model struct {
 	rnd     *rand.Rand
 	log     []byte // QoS of each message, 0 for what the client does not want
-	session *Session
+	session *Cursor
 	stored  []byte
 	window  int
 
@@ -42,7 +42,7 @@ func (m *model) connect(crash bool) error {
 	if !crash {
 		m.save()
 	}
-	m.session = new(Session)
+	m.session = new(Cursor)
 	if err := json.Unmarshal(m.stored, m.session); err != nil {
 		return err
 	}
@@ -56,7 +56,7 @@ func (m *model) offer() error {
 	for seq := m.session.Next(); seq <= uint64(len(m.log)); seq++ {
 		qos := m.log[seq-1]
 		if qos == 0 {
-			m.session.Passed(seq)
+			m.session.Skip(seq)
 			continue
 		}
 		switch o := m.session.Offer(seq, qos); o {
@@ -65,10 +65,10 @@ func (m *model) offer() error {
 				return fmt.Errorf("message %d waits although there is room", seq)
 			}
 			return nil
-		case Send, Again:
+		case Send, Resend:
 			m.kinds[fmt.Sprint("offer ", o)] = struct{}{}
 			m.wire = append(m.wire, packet{"PUBLISH", ID(seq), seq, qos})
-		case Pass:
+		case Ignore:
 		}
 	}
 	return nil
@@ -110,7 +110,7 @@ func TestModel(t *testing.T) {
 	for seed := range uint64(2000) {
 		rnd := rand.New(rand.NewPCG(seed, 1))
 		m := &model{
-			rnd: rnd, session: new(Session), window: 1 + rnd.IntN(6), open: map[uint16]bool{}, got: map[uint64]int{},
+			rnd: rnd, session: new(Cursor), window: 1 + rnd.IntN(6), open: map[uint16]bool{}, got: map[uint64]int{},
 			kinds: kinds,
 		}
 		m.session.Connect(m.window)
@@ -157,7 +157,7 @@ func (m *model) play(steps int) error {
 }
 
 func TestPacketIDs(t *testing.T) {
-	s := new(Session)
+	s := new(Cursor)
 	s.Connect(10)
 	if s.Offer(5, 1) != Send || s.Offer(5+IDs, 1) != Wait {
 		t.Error("two open messages have the same packet id")
@@ -169,17 +169,17 @@ func TestPacketIDs(t *testing.T) {
 
 // TestMissing: the log may have lost a message that an earlier connection has sent.
 func TestMissing(t *testing.T) {
-	s := &Session{Floor: 2, Flights: []Flight{{Seq: 3}, {Seq: 5}, {Seq: 7, State: Received}, {Seq: 8}}}
+	s := &Cursor{Floor: 2, Flights: []Flight{{Seq: 3}, {Seq: 5}, {Seq: 7, State: Received}, {Seq: 8}}}
 	s.Connect(10)
-	if got := s.Offer(5, 1); got != Again {
+	if got := s.Offer(5, 1); got != Resend {
 		t.Errorf("message 5 is offered with %d", got)
 	}
-	if s.Missing(100); s.Floor != 4 || len(s.Flights) != 3 {
+	if s.DropMissing(100); s.Floor != 4 || len(s.Flights) != 3 {
 		t.Errorf("the session is at %d with %v", s.Floor, s.Flights)
 	}
-	r := &Session{Flights: []Flight{{Seq: 1}, {Seq: 2, State: Done}, {Seq: 3}}}
+	r := &Cursor{Flights: []Flight{{Seq: 1}, {Seq: 2, State: Done}, {Seq: 3}}}
 	r.ConnectRetained(10)
-	if r.Offer(2, 1) != Pass || r.Offer(3, 1) != Again {
+	if r.Offer(2, 1) != Ignore || r.Offer(3, 1) != Resend {
 		t.Error("a message is sent again that was acknowledged behind a missing one")
 	}
 	if !s.Acknowledge(ID(5)) || !s.Acknowledge(ID(7)) || len(s.Flights) != 0 || s.Open() != 0 {
