@@ -11,7 +11,8 @@ import (
 	"net/url"
 	"strings"
 	"time"
-	"unicode"
+
+	"dunlin/internal/ops/output"
 )
 
 const (
@@ -89,28 +90,10 @@ func (p *port) get(ctx context.Context, command, path string, query url.Values, 
 		return fmt.Errorf("%s does not exist: the server is not Dunlin, is older than dunlin %s, or has no system account", at, command)
 	case answer.StatusCode != http.StatusOK:
 		why, _ := io.ReadAll(io.LimitReader(body, 1000)) // the status alone says enough
-		return fmt.Errorf("%s: %s: %s", at, answer.Status, printable(string(why)))
+		return fmt.Errorf("%s: %s: %s", at, answer.Status, output.Printable(string(why)))
 	}
 	if err := json.NewDecoder(body).Decode(into); err != nil {
 		return fmt.Errorf("%s: unreadable answer: %w", at, err)
 	}
 	return nil
-}
-
-// printable keeps names chosen by users from sending control characters to the terminal.
-func printable(text string) string {
-	return strings.Map(func(r rune) rune {
-		if unicode.IsPrint(r) {
-			return r
-		}
-		return '?'
-	}, strings.TrimSpace(text))
-}
-
-// count writes a number of things, with the right plural.
-func count(n int, what string) string {
-	if n == 1 {
-		return "1 " + what
-	}
-	return fmt.Sprintf("%d %ss", n, what)
 }

@@ -12,7 +12,7 @@ import (
 
 	"dunlin/internal/core/audit"
 	"dunlin/internal/ops/dashboard"
-	"dunlin/internal/ops/logging"
+	"dunlin/internal/ops/output"
 )
 
 var auditCommand = subcommand{
@@ -63,33 +63,33 @@ func runAudit(args []string, _, stdout, _ *os.File) error {
 		return err
 	}
 	if asJSON {
-		err = writeJSON(stdout, report)
+		err = output.WriteJSON(stdout, report)
 	} else {
-		_, err = io.WriteString(stdout, auditText(report, ink{logging.WantsColour(stdout)}))
+		_, err = io.WriteString(stdout, auditText(report, output.InkFor(stdout)))
 	}
 	return cmp.Or(err, auditFailed(report.Findings))
 }
 
 var severityColours = map[audit.Severity]string{audit.Critical: "1;31", audit.Warning: "1;33", audit.Note: "1;36"}
 
-func auditText(r *dashboard.Report, i ink) string {
+func auditText(r *dashboard.Report, i output.Ink) string {
 	var b strings.Builder
 	for _, f := range r.Findings {
-		fmt.Fprintf(&b, "%s  %s\n", i.paint(severityColours[f.Severity], fmt.Sprintf("%-8s", printable(string(f.Severity)))), i.heading(printable(f.Finding)))
+		fmt.Fprintf(&b, "%s  %s\n", i.Paint(severityColours[f.Severity], fmt.Sprintf("%-8s", output.Printable(string(f.Severity)))), i.Heading(output.Printable(f.Finding)))
 		for n, place := range f.Places {
 			if n == placesMax {
 				fmt.Fprintf(&b, "          ... and %d more; --json lists all\n", len(f.Places)-n)
 				break
 			}
-			fmt.Fprintf(&b, "          - %s\n", printable(place))
+			fmt.Fprintf(&b, "          - %s\n", output.Printable(place))
 		}
-		fmt.Fprintf(&b, "          %s\n          %s %s\n\n", printable(f.Reason), i.flag("What to do:"), printable(f.Remedy))
+		fmt.Fprintf(&b, "          %s\n          %s %s\n\n", output.Printable(f.Reason), i.Flag("What to do:"), output.Printable(f.Remedy))
 	}
 	found := "nothing found"
 	if n := len(r.Findings); n > 0 {
 		found = fmt.Sprintf("%d found something", n)
 	}
-	fmt.Fprintf(&b, "%d checks of %s: %s.\n", r.Checks, count(len(r.Servers), "server"), found)
+	fmt.Fprintf(&b, "%d checks of %s: %s.\n", r.Checks, output.Count(len(r.Servers), "server"), found)
 	return b.String()
 }
 
@@ -107,5 +107,5 @@ func auditFailed(found []audit.Finding) error {
 	if critical+warnings == 0 {
 		return nil
 	}
-	return fmt.Errorf("the audit has %s and %s", count(critical, "critical finding"), count(warnings, "warning"))
+	return fmt.Errorf("the audit has %s and %s", output.Count(critical, "critical finding"), output.Count(warnings, "warning"))
 }

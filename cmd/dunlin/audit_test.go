@@ -9,6 +9,7 @@ import (
 
 	"dunlin/internal/core/audit"
 	"dunlin/internal/ops/dashboard"
+	"dunlin/internal/ops/output"
 	"dunlin/internal/testkit"
 	"dunlin/server"
 )
@@ -58,7 +59,7 @@ func TestAuditText(t *testing.T) {
 	for range placesMax + 4 {
 		f.Places = append(f.Places, "ORDERS")
 	}
-	text := auditText(&dashboard.Report{Servers: []string{"a", "b"}, Checks: 2, Findings: []audit.Finding{f}}, ink{})
+	text := auditText(&dashboard.Report{Servers: []string{"a", "b"}, Checks: 2, Findings: []audit.Finding{f}}, output.Ink{})
 	for _, want := range []string{"warning   Streams\n          - a?[2Jb\n", "... and 5 more", "          Why.\n          What to do: How.\n", "2 checks of 2 servers: 1 found something.\n"} {
 		if !strings.Contains(text, want) {
 			t.Errorf("no %q in\n%s", want, text)

@@ -10,6 +10,7 @@ import (
 
 	"dunlin/internal/base/version"
 	"dunlin/internal/ops/config"
+	"dunlin/internal/ops/output"
 )
 
 // logBanner logs the versions, the name and the configuration file. The server itself logs its addresses and any
@@ -34,19 +35,19 @@ func logBanner(log *slog.Logger, name, id string, opts *config.Options) {
 }
 
 // printFirstSteps greets a user who has started a server by hand.
-func printFirstSteps(w io.Writer, url string, i ink) error {
+func printFirstSteps(w io.Writer, url string, i output.Ink) error {
 	_, err := fmt.Fprintf(w, `
 %s  Any NATS client can connect to %s
 %s
 Ctrl-C stops the server; dunlin -h shows what else it can do.
 
-`, i.heading("It runs."), i.value(url), firstSteps(url, i))
+`, i.Heading("It runs."), i.Value(url), firstSteps(url, i))
 	return err
 }
 
 // firstSteps returns two commands that send a message through the server at url: the examples when run from a checkout,
 // otherwise the nats command.
-func firstSteps(url string, i ink) string {
+func firstSteps(url string, i output.Ink) string {
 	title, subscribe, publish := "With the nats command, one line each in two other terminals:",
 		"nats -s "+url+" subscribe hello", "nats -s "+url+` publish hello "Hello NATS"`
 	if module, err := os.ReadFile("go.mod"); err == nil && bytes.HasPrefix(module, []byte("module dunlin\n")) {
@@ -56,5 +57,5 @@ func firstSteps(url string, i ink) string {
 		}
 		title, subscribe, publish = "A first try, one line each in two other terminals:", "go run ./examples/subscriber"+at, "go run ./examples/publisher"+at
 	}
-	return fmt.Sprintf("%s\n\n    %s\n    %s\n", title, i.flag(subscribe), i.flag(publish))
+	return fmt.Sprintf("%s\n\n    %s\n    %s\n", title, i.Flag(subscribe), i.Flag(publish))
 }

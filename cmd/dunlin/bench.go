@@ -15,6 +15,7 @@ import (
 	"dunlin/internal/base/figure"
 	"dunlin/internal/ops/bench"
 	"dunlin/internal/ops/logging"
+	"dunlin/internal/ops/output"
 )
 
 var benchCommand = subcommand{
@@ -154,11 +155,11 @@ func runBench(args []string, _, stdout, stderr *os.File) error {
 			return err
 		}
 	}
-	bar := newProgressBar(stderr)
+	bar := output.NewProgressBar(stderr)
 	f.bench.Progress = func(scenario string, done, rate float64) {
-		bar.show(uint64(done*1000), 1000, fmt.Sprintf("%s: %s messages/s", scenario, figure.Short(rate)))
+		bar.Show(uint64(done*1000), 1000, fmt.Sprintf("%s: %s messages/s", scenario, figure.Short(rate)))
 	}
-	table := &benchTable{to: stdout, ink: ink{logging.WantsColour(stdout)}, servers: f.bench.Servers, narrow: narrow(stdout)}
+	table := &benchTable{to: stdout, ink: output.InkFor(stdout), servers: f.bench.Servers, narrow: narrow(stdout)}
 	var results []*bench.Result
 	for _, s := range f.scenarios {
 		if interrupted.Err() != nil {
@@ -166,7 +167,7 @@ func runBench(args []string, _, stdout, stderr *os.File) error {
 		}
 		var r *bench.Result
 		r, err = f.bench.Play(interrupted, s)
-		bar.clear()
+		bar.Clear()
 		if err != nil {
 			break
 		}
@@ -182,7 +183,7 @@ func runBench(args []string, _, stdout, stderr *os.File) error {
 		table.histogram(results[0])
 	}
 	if f.asJSON && len(results) > 0 {
-		err = errors.Join(err, writeJSON(stdout, f.bench.Report(results)))
+		err = errors.Join(err, output.WriteJSON(stdout, f.bench.Report(results)))
 	}
 	if f.plot != "" && len(results) > 0 {
 		err = errors.Join(err, os.WriteFile(f.plot, []byte(f.bench.Plot(results)), 0o644))
@@ -208,7 +209,7 @@ func (f *benchFlags) all(ctx context.Context, stderr io.Writer) error {
 		}
 	}
 	if obstacle != "" && ctx.Err() == nil {
-		fmt.Fprintf(stderr, "%s: note: the scenarios with streams are left out: %s\n", program, printable(obstacle))
+		fmt.Fprintf(stderr, "%s: note: the scenarios with streams are left out: %s\n", program, output.Printable(obstacle))
 	}
 	return nil
 }
@@ -216,7 +217,7 @@ func (f *benchFlags) all(ctx context.Context, stderr io.Writer) error {
 // benchTable prints results as they arrive.
 type benchTable struct {
 	to      io.Writer
-	ink     ink
+	ink     output.Ink
 	servers []bench.Server
 	narrow  bool // there is room only for the most important columns
 	rows    int
@@ -236,9 +237,9 @@ func (t *benchTable) line(label string, cells ...string) string {
 func (t *benchTable) row(r *bench.Result) {
 	if t.rows++; t.rows == 1 {
 		if len(t.servers) > 1 {
-			fmt.Fprintf(t.to, "A is %s, B is %s\n\n", printable(t.servers[0].Address()), printable(t.servers[1].Address()))
+			fmt.Fprintf(t.to, "A is %s, B is %s\n\n", output.Printable(t.servers[0].Address()), output.Printable(t.servers[1].Address()))
 		}
-		fmt.Fprintln(t.to, t.ink.heading(t.line("SCENARIO", "MSGS/s", "BYTES/s", "P50", "P90", "P99", "P99.9", "MAX")))
+		fmt.Fprintln(t.to, t.ink.Heading(t.line("SCENARIO", "MSGS/s", "BYTES/s", "P50", "P90", "P99", "P99.9", "MAX")))
 	}
 	label := r.Scenario
 	for n, f := range r.Servers {
@@ -260,7 +261,7 @@ func (t *benchTable) row(r *bench.Result) {
 		label = ""
 	}
 	if r.Ratio > 0 {
-		fmt.Fprintln(t.to, t.ink.value(t.line("       A / B", fmt.Sprintf("%.2fx", r.Ratio))))
+		fmt.Fprintln(t.to, t.ink.Value(t.line("       A / B", fmt.Sprintf("%.2fx", r.Ratio))))
 	}
 }
 
@@ -274,7 +275,7 @@ func (t *benchTable) histogram(r *bench.Result) {
 		if len(r.Servers) > 1 {
 			title = fmt.Sprintf("Latency of %c", 'A'+n)
 		}
-		fmt.Fprintf(t.to, "\n%s\n", t.ink.heading(title))
+		fmt.Fprintf(t.to, "\n%s\n", t.ink.Heading(title))
 		width := 50.0
 		if t.narrow {
 			width = 15
@@ -287,7 +288,7 @@ func (t *benchTable) histogram(r *bench.Result) {
 		for _, b := range bars {
 			share := float64(b.Count) / all
 			full := strings.Repeat("#", int(share*width+0.5))
-			fmt.Fprintf(t.to, "  up to %6s %5.1f %% %s\n", figure.Duration(time.Duration(b.UpTo*1000)), 100*share, t.ink.flag(full))
+			fmt.Fprintf(t.to, "  up to %6s %5.1f %% %s\n", figure.Duration(time.Duration(b.UpTo*1000)), 100*share, t.ink.Flag(full))
 		}
 	}
 }

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -16,6 +15,7 @@ import (
 	"dunlin/internal/base/vault"
 	"dunlin/internal/engine/jetstream"
 	"dunlin/internal/ops/config"
+	"dunlin/internal/ops/output"
 )
 
 var checkStoreCommand = subcommand{
@@ -72,18 +72,16 @@ func runCheckStore(args []string, _, stdout, stderr *os.File) error {
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
-	bar := newProgressBar(stderr)
+	bar := output.NewProgressBar(stderr)
 	found, err := jetstream.Check(ctx, disk.OS, dir, keys, repair, func(read, all int64) {
-		bar.show(uint64(read), uint64(all), fmt.Sprintf("%d of %d MB", read>>20, all>>20))
+		bar.Show(uint64(read), uint64(all), fmt.Sprintf("%d of %d MB", read>>20, all>>20))
 	})
-	bar.clear()
+	bar.Clear()
 	if err != nil {
 		return err
 	}
 	if asJSON {
-		text := json.NewEncoder(stdout)
-		text.SetIndent("", "  ")
-		err = text.Encode(found)
+		err = output.WriteJSON(stdout, found)
 	} else {
 		err = printChecked(stdout, found)
 	}

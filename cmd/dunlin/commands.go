@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"dunlin/internal/ops/logging"
+	"dunlin/internal/ops/output"
 )
 
 // subcommand is a word after "dunlin" that does something other than serve. Its help, manual page and completion are
@@ -35,7 +35,7 @@ func commands() []*subcommand {
 func (c *subcommand) start(args []string, stdin, stdout, stderr *os.File) error {
 	err := c.run(args, stdin, stdout, stderr)
 	if errors.Is(err, flag.ErrHelp) {
-		return c.help(stdout, ink{logging.WantsColour(stdout)})
+		return c.help(stdout, output.InkFor(stdout))
 	}
 	return err
 }
@@ -47,10 +47,10 @@ func (c *subcommand) sections() []section {
 	return append(slices.Clone(c.flags), section{"Fields of --json", c.json})
 }
 
-func (c *subcommand) help(to io.Writer, i ink) error {
+func (c *subcommand) help(to io.Writer, i output.Ink) error {
 	var b strings.Builder
 	for n, usage := range c.usage {
-		title := i.heading("Usage:")
+		title := i.Heading("Usage:")
 		if n > 0 {
 			title = "      "
 		}

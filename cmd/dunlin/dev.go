@@ -14,6 +14,7 @@ import (
 	"dunlin/internal/ops/config"
 	"dunlin/internal/ops/dev"
 	"dunlin/internal/ops/logging"
+	"dunlin/internal/ops/output"
 )
 
 // devNodesMax keeps a typing mistake from overloading the machine: every node connects to every other.
@@ -143,7 +144,7 @@ func runDev(args []string, stdin, stdout, stderr *os.File) error {
 	if f.json {
 		shown = stderr
 	}
-	c := newDevCluster(f, ink{logging.WantsColour(shown)}, dev.NewScreen(shown, logging.IsTerminal(shown)))
+	c := newDevCluster(f, output.InkFor(shown), dev.NewScreen(shown, logging.IsTerminal(shown)))
 	demo := task.NewGroup("demo")
 	defer c.shutdown()
 	defer demo.Close()
@@ -151,7 +152,7 @@ func runDev(args []string, stdin, stdout, stderr *os.File) error {
 		return err
 	}
 	if f.json {
-		err = writeJSON(stdout, c.report())
+		err = output.WriteJSON(stdout, c.report())
 		if err == nil && f.demo {
 			err = c.startDemo(demo, nil)
 		}

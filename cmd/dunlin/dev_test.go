@@ -21,6 +21,7 @@ import (
 
 	"dunlin/internal/ops/dashboard"
 	"dunlin/internal/ops/dev"
+	"dunlin/internal/ops/output"
 	"dunlin/internal/proto/sysapi"
 )
 
@@ -413,7 +414,7 @@ func TestDevAgainWhenAPortIsTaken(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer taken.Close()
-	c := newDevCluster(&devFlags{clusters: 1, nodes: 2, port: -1, host: "127.0.0.1"}, ink{}, dev.NewScreen(io.Discard, false))
+	c := newDevCluster(&devFlags{clusters: 1, nodes: 2, port: -1, host: "127.0.0.1"}, output.Ink{}, dev.NewScreen(io.Discard, false))
 	asked := 0
 	c.choose = func(host string, want dev.Ports) (dev.Ports, error) {
 		got, err := dev.Choose(host, want)

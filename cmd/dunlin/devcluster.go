@@ -18,13 +18,14 @@ import (
 	"dunlin/internal/ops/config"
 	"dunlin/internal/ops/dev"
 	"dunlin/internal/ops/logging"
+	"dunlin/internal/ops/output"
 	"dunlin/server"
 )
 
 // devCluster is the nodes of a cluster. They run in this process or, if the user can manage them, each in its own.
 type devCluster struct {
 	flags  *devFlags
-	ink    ink
+	ink    output.Ink
 	screen *dev.Screen
 	choose func(host string, want dev.Ports) (dev.Ports, error)
 	least  slog.LevelVar // the lowest level that is shown
@@ -40,7 +41,7 @@ type devServer interface {
 	Shutdown()
 }
 
-func newDevCluster(f *devFlags, i ink, screen *dev.Screen) *devCluster {
+func newDevCluster(f *devFlags, i output.Ink, screen *dev.Screen) *devCluster {
 	c := &devCluster{flags: f, ink: i, screen: screen, choose: dev.Choose}
 	if c.least.Set(slog.LevelWarn); f.logs || f.debug || f.trace {
 		c.least.Set(loglevel.Trace)
@@ -97,7 +98,7 @@ func (c *devCluster) startNode(i int, want dev.Ports) error {
 // run starts a node in this process.
 func (c *devCluster) run(i int) (devServer, error) {
 	node, err := server.New(c.options(i), server.WithLogger(logging.To(c.screen, logging.Prefixed{
-		Prefix: c.paint(i, c.name(i)+" |") + " ", Colour: c.ink.on, Debug: c.flags.debug, Trace: c.flags.trace,
+		Prefix: c.paint(i, c.name(i)+" |") + " ", Colour: c.ink.On, Debug: c.flags.debug, Trace: c.flags.trace,
 		Least: &c.least,
 	})))
 	if err != nil {
@@ -125,7 +126,7 @@ func (c *devCluster) cluster(i int) string { return string(rune('a' + i/c.flags.
 var devColours = []string{"36", "35", "34", "33", "32", "96", "95", "94"}
 
 func (c *devCluster) paint(i int, s string) string {
-	return c.ink.paint(devColours[i%len(devColours)], s)
+	return c.ink.Paint(devColours[i%len(devColours)], s)
 }
 
 // options configures one node. Each node dials only those that started before it: dialling one that has not started yet
@@ -242,7 +243,7 @@ func (c *devCluster) show(demo *task.Group) error {
 	table := dev.Table(rows, func(row, column int, text string) string {
 		switch {
 		case row == 0:
-			return c.ink.heading(text)
+			return c.ink.Heading(text)
 		case column == 0:
 			return c.paint(row-1, text)
 		}
@@ -253,7 +254,7 @@ func (c *devCluster) show(demo *task.Group) error {
 		more = "Ctrl-C stops them all; --logs shows what the servers log."
 	}
 	if c.flags.store != "" {
-		more = "Streams are stored in " + c.ink.value(c.flags.store) + "\n" + more
+		more = "Streams are stored in " + c.ink.Value(c.flags.store) + "\n" + more
 	}
 	if !c.flags.demo {
 		steps := firstSteps(c.nodes[0].ClientURL(), c.ink)
@@ -263,9 +264,9 @@ func (c *devCluster) show(demo *task.Group) error {
 		more = steps + "\n" + more
 	}
 	if c.private() && !c.flags.demo {
-		more = fmt.Sprintf("All servers at a glance, and many other commands for operators:\n\n    %s\n\n%s", c.ink.flag("nats -s "+c.nodes[0].ClientURL()+" --user "+admin+" --password "+admin+" server list"), more)
+		more = fmt.Sprintf("All servers at a glance, and many other commands for operators:\n\n    %s\n\n%s", c.ink.Flag("nats -s "+c.nodes[0].ClientURL()+" --user "+admin+" --password "+admin+" server list"), more)
 	}
-	more = c.elsewhere() + fmt.Sprintf("Dashboard: %s\n\n", c.ink.value("http://"+c.address(c.ports[0].Monitor)+"/ui/")) + more
+	more = c.elsewhere() + fmt.Sprintf("Dashboard: %s\n\n", c.ink.Value("http://"+c.address(c.ports[0].Monitor)+"/ui/")) + more
 	if _, err := fmt.Fprintf(c.screen, "\n%s\n%s\n\n", table, more); err != nil || !c.flags.demo {
 		return err
 	}
@@ -301,8 +302,8 @@ func (c *devCluster) streamSteps() string {
 		title, replicas = "A stream that three nodes keep, with the nats command:", " --replicas 3"
 	}
 	nats := "nats -s " + c.nodes[0].ClientURL()
-	return fmt.Sprintf("%s\n\n    %s\n    %s\n", title, c.ink.flag(nats+" stream add NEWS --subjects 'news.>'"+replicas+" --defaults"),
-		c.ink.flag(nats+" publish --jetstream news.today hello"))
+	return fmt.Sprintf("%s\n\n    %s\n    %s\n", title, c.ink.Flag(nats+" stream add NEWS --subjects 'news.>'"+replicas+" --defaults"),
+		c.ink.Flag(nats+" publish --jetstream news.today hello"))
 }
 
 // elsewhere names the client ports that other programs use, and their replacements. Without this, a user could connect
@@ -311,7 +312,7 @@ func (c *devCluster) elsewhere() string {
 	var b strings.Builder
 	for i, p := range c.ports {
 		if want := c.flags.port + i; c.flags.port > 0 && p.Client != want {
-			fmt.Fprintf(&b, "%s another program uses port %d; %s has port %d instead.\n", c.ink.heading("Note:"), want, c.name(i), p.Client)
+			fmt.Fprintf(&b, "%s another program uses port %d; %s has port %d instead.\n", c.ink.Heading("Note:"), want, c.name(i), p.Client)
 		}
 	}
 	if b.Len() > 0 {

@@ -20,6 +20,7 @@ import (
 	"dunlin/internal/base/task"
 	"dunlin/internal/ops/dev"
 	"dunlin/internal/ops/logging"
+	"dunlin/internal/ops/output"
 	"dunlin/internal/ops/process"
 	"dunlin/internal/proto/sysapi"
 )
@@ -69,7 +70,7 @@ var devActions = []struct {
 // runDevLive runs the cluster of dunlin dev, with each node in its own process, until the user ends it. stop cancels
 // ctx and makes the next Ctrl-C end the program at once.
 func runDevLive(ctx context.Context, stop func(), f *devFlags, args []string, stdin, stdout *os.File) error {
-	c := newDevCluster(f, ink{logging.WantsColour(stdout)}, dev.NewScreen(stdout, true))
+	c := newDevCluster(f, output.InkFor(stdout), dev.NewScreen(stdout, true))
 	l := &devLive{devCluster: c, stdout: stdout}
 	c.launch = func(node int) (devServer, error) { return c.startProcess(node, args) }
 	defer c.shutdown()
@@ -168,7 +169,7 @@ func (l *devLive) obey(line string, demo **task.Group) (quit bool) {
 		}
 		return false
 	}
-	fmt.Fprintf(l.screen, "There is no command %s, only:\n%s", printable(words[0]), known.String())
+	fmt.Fprintf(l.screen, "There is no command %s, only:\n%s", output.Printable(words[0]), known.String())
 	return false
 }
 
@@ -364,16 +365,16 @@ func (l *devLive) draw() {
 	text := dev.Table(cells, func(row, column int, text string) string {
 		switch {
 		case row == 0:
-			return l.ink.heading(text)
+			return l.ink.Heading(text)
 		case column == 0:
 			return l.paint(row-1, text)
 		case column == 1:
-			return l.ink.paint(cmp.Or(devStateColours[text], "33"), text)
+			return l.ink.Paint(cmp.Or(devStateColours[text], "33"), text)
 		}
 		return text
 	})
 	if more := len(l.rows) - room; more > 0 {
-		text += fmt.Sprintf("... and %s\n", count(more, "server"))
+		text += fmt.Sprintf("... and %s\n", output.Count(more, "server"))
 	}
 	_ = l.screen.Table("\n" + text + "stop, freeze, continue or restart " + l.rows[0].name + "; add; quit\n") // if this fails, nobody is watching
 }

@@ -15,6 +15,7 @@ import (
 
 	"dunlin/internal/base/task"
 	"dunlin/internal/ops/dev"
+	"dunlin/internal/ops/output"
 	"dunlin/internal/ops/process"
 )
 
@@ -48,7 +49,7 @@ func runDevProcess(args []string, stdin, stdout, stderr *os.File) error {
 	if err != nil {
 		return err
 	}
-	c := newDevCluster(f, ink{spec.Colour}, dev.NewScreen(stderr, false))
+	c := newDevCluster(f, output.Ink{On: spec.Colour}, dev.NewScreen(stderr, false))
 	c.ports = spec.Ports
 	node, err := c.run(spec.Node)
 	if err != nil {
@@ -76,7 +77,7 @@ func (p *devProcess) WebSocketURL() string { return p.ready.WebSocketURL }
 
 // startProcess starts a node; args are the arguments of dunlin dev.
 func (c *devCluster) startProcess(node int, args []string) (*devProcess, error) {
-	spec, err := json.Marshal(devSpec{Node: node, Ports: c.ports, Colour: c.ink.on})
+	spec, err := json.Marshal(devSpec{Node: node, Ports: c.ports, Colour: c.ink.On})
 	if err != nil {
 		return nil, err
 	}

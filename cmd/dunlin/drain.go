@@ -15,6 +15,7 @@ import (
 	"dunlin/internal/base/task"
 	"dunlin/internal/ops/logging"
 	"dunlin/internal/ops/migrate"
+	"dunlin/internal/ops/output"
 	"dunlin/internal/proto/sysapi"
 )
 
@@ -132,7 +133,7 @@ func (d *drain) run(ctx context.Context) error {
 
 // report prints how far the server has got, if that has changed.
 func (d *drain) report(left *sysapi.Drained, done bool) error {
-	text := fmt.Sprintf("%s has %s and leads %s", printable(d.name), count(left.Clients, "client"), count(left.Leads, "stream"))
+	text := fmt.Sprintf("%s has %s and leads %s", output.Printable(d.name), output.Count(left.Clients, "client"), output.Count(left.Leads, "stream"))
 	if text == d.said && !done {
 		return nil
 	}
@@ -144,9 +145,9 @@ func (d *drain) report(left *sysapi.Drained, done bool) error {
 		d.say(text)
 		return nil
 	}
-	d.say(fmt.Sprintf("%s has no clients left and leads no replicated streams. You can stop it now.\n", printable(d.name)))
+	d.say(fmt.Sprintf("%s has no clients left and leads no replicated streams. You can stop it now.\n", output.Printable(d.name)))
 	if left.Single > 0 {
-		fmt.Fprintf(d.to, "%s will be unavailable while it is stopped: there is no other replica.\n", count(left.Single, "stream"))
+		fmt.Fprintf(d.to, "%s will be unavailable while it is stopped: there is no other replica.\n", output.Count(left.Single, "stream"))
 	}
 	return nil
 }
@@ -173,7 +174,7 @@ func (d *drain) ask(ctx context.Context, subject string, body []byte, into any) 
 		return fmt.Errorf("unreadable answer: %w", err)
 	}
 	if failed.Error != nil {
-		return errors.New(printable(failed.Error.Description))
+		return errors.New(output.Printable(failed.Error.Description))
 	}
 	return json.Unmarshal(text, into)
 }

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"encoding/json"
 	"errors"
 	"flag"
 	"fmt"
@@ -42,11 +41,4 @@ func parseFlags(set *flag.FlagSet, command string, args []string) error {
 		}
 		words, args = append(words, rest[0]), rest[1:]
 	}
-}
-
-// writeJSON prints v indented, for people and programs.
-func writeJSON(to io.Writer, v any) error {
-	text := json.NewEncoder(to)
-	text.SetIndent("", "  ")
-	return text.Encode(v)
 }

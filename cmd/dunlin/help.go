@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"dunlin/internal/base/tlsconf"
-	"dunlin/internal/ops/logging"
+	"dunlin/internal/ops/output"
 )
 
 // flagHelp is one line of the help.
@@ -85,25 +85,11 @@ var sections = []section{
 	}},
 }
 
-// ink adds colours if the text goes to a terminal.
-type ink struct{ on bool }
-
-func (i ink) paint(code, s string) string {
-	if !i.on || s == "" {
-		return s
-	}
-	return "\x1b[" + code + "m" + s + "\x1b[0m"
-}
-
-func (i ink) heading(s string) string { return i.paint("1", s) }
-func (i ink) flag(s string) string    { return i.paint("32", s) }
-func (i ink) value(s string) string   { return i.paint("33", s) }
-
 func printHelp(to *os.File) error {
-	return writeHelp(to, ink{logging.WantsColour(to)})
+	return writeHelp(to, output.InkFor(to))
 }
 
-func writeHelp(w io.Writer, i ink) error {
+func writeHelp(w io.Writer, i output.Ink) error {
 	var b strings.Builder
 	fmt.Fprintf(&b, `%s dunlin [flags]            start the server
        dunlin <command> [flags]  run a command; dunlin <command> --help explains it
@@ -111,16 +97,16 @@ func writeHelp(w io.Writer, i ink) error {
 A messaging server for NATS clients. Without flags it serves on port 4222.
 
 %s
-`, i.heading("Usage:"), i.heading("Commands"))
+`, i.Heading("Usage:"), i.Heading("Commands"))
 	for _, c := range commands() {
-		fmt.Fprintf(&b, "  %s  %s\n", i.flag(fmt.Sprintf("%-11s", c.name)), c.short)
+		fmt.Fprintf(&b, "  %s  %s\n", i.Flag(fmt.Sprintf("%-11s", c.name)), c.short)
 	}
 	writeSections(&b, i, sections)
 	_, err := io.WriteString(w, b.String())
 	return err
 }
 
-func writeSections(b *strings.Builder, i ink, list []section) {
+func writeSections(b *strings.Builder, i output.Ink, list []section) {
 	width := 0
 	for _, s := range list {
 		for _, f := range s.flags {
@@ -128,7 +114,7 @@ func writeSections(b *strings.Builder, i ink, list []section) {
 		}
 	}
 	for _, s := range list {
-		fmt.Fprintf(b, "\n%s\n", i.heading(s.title))
+		fmt.Fprintf(b, "\n%s\n", i.Heading(s.title))
 		for _, f := range s.flags {
 			pad := strings.Repeat(" ", width-f.width())
 			indent := "\n" + strings.Repeat(" ", width+4)
@@ -137,10 +123,10 @@ func writeSections(b *strings.Builder, i ink, list []section) {
 	}
 }
 
-func (f *flagHelp) width() int { return len(f.paint(ink{})) }
+func (f *flagHelp) width() int { return len(f.paint(output.Ink{})) }
 
 // paint writes the flag with long names aligned: a flag without a short name is indented by the width of one.
-func (f *flagHelp) paint(i ink) string {
+func (f *flagHelp) paint(i output.Ink) string {
 	var b strings.Builder
 	if strings.HasPrefix(f.names, "--") {
 		b.WriteString("    ")
@@ -149,10 +135,10 @@ func (f *flagHelp) paint(i ink) string {
 		if n > 0 {
 			b.WriteString(", ")
 		}
-		b.WriteString(i.flag(name))
+		b.WriteString(i.Flag(name))
 	}
 	if f.value != "" {
-		b.WriteString(" " + i.value(f.value))
+		b.WriteString(" " + i.Value(f.value))
 	}
 	return b.String()
 }

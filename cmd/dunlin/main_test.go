@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"dunlin/internal/ops/config"
+	"dunlin/internal/ops/output"
 	"dunlin/internal/testkit"
 )
 
@@ -142,7 +143,7 @@ func TestHelpIsAlignedAndPlainInAPipe(t *testing.T) {
 		t.Errorf("texts of flags begin in columns %v", slices.Compact(columns))
 	}
 	var painted bytes.Buffer
-	if err := writeHelp(&painted, ink{on: true}); err != nil {
+	if err := writeHelp(&painted, output.Ink{On: true}); err != nil {
 		t.Fatal(err)
 	}
 	if bare := regexp.MustCompile(`\x1b\[\d+m`).ReplaceAllString(painted.String(), ""); bare != stdout {

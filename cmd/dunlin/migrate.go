@@ -14,6 +14,7 @@ import (
 	"dunlin/internal/base/task"
 	"dunlin/internal/ops/logging"
 	"dunlin/internal/ops/migrate"
+	"dunlin/internal/ops/output"
 )
 
 var migrateCommand = subcommand{
@@ -99,7 +100,7 @@ func runMigrate(args []string, stdin, stdout, stderr *os.File) error {
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
-	bar, o, moved := newProgressBar(stderr), &f.options, 0
+	bar, o, moved := output.NewProgressBar(stderr), &f.options, 0
 	text := io.Writer(stdout)
 	if f.asJSON {
 		text = io.Discard
@@ -111,21 +112,21 @@ func runMigrate(args []string, stdin, stdout, stderr *os.File) error {
 		return err == nil && !f.dryRun
 	}
 	o.Progress = func(s *migrate.Stream, done, all uint64) {
-		bar.show(done, all, fmt.Sprintf("%s: %.0f %%", s.Name, 100*float64(done)/float64(all)))
+		bar.Show(done, all, fmt.Sprintf("%s: %.0f %%", s.Name, 100*float64(done)/float64(all)))
 	}
 	o.Equal = func(ctx context.Context) bool {
-		bar.clear()
+		bar.Clear()
 		return f.switches(ctx, planned, text, stdin)
 	}
 	o.Moved = func(s *migrate.Stream) {
-		bar.clear()
+		bar.Clear()
 		moved++
 		fmt.Fprintf(text, "Moved %s: %d messages, %d consumers\n", s.Name, s.State.Msgs, s.Consumers)
 	}
 	failed := migrate.Run(ctx, o)
-	bar.clear()
+	bar.Clear()
 	if f.asJSON && planned != nil {
-		err = errors.Join(err, writeJSON(stdout, reportOf(planned)))
+		err = errors.Join(err, output.WriteJSON(stdout, reportOf(planned)))
 	}
 	if failed != nil {
 		if planned != nil && !f.dryRun {

@@ -17,6 +17,7 @@ import (
 
 	"dunlin/internal/base/task"
 	"dunlin/internal/ops/migrate"
+	"dunlin/internal/ops/output"
 	"dunlin/internal/proto/sysapi"
 )
 
@@ -98,7 +99,7 @@ func runMQTT(args []string, _, stdout, _ *os.File) error {
 		return err
 	}
 	if f.asJSON {
-		return writeJSON(stdout, list)
+		return output.WriteJSON(stdout, list)
 	}
 	_, err = io.WriteString(stdout, sessionsText(list))
 	return err
@@ -170,7 +171,7 @@ func sessionsText(list []sysapi.MQTTSession) string {
 		for _, f := range s.Filters {
 			filters = append(filters, fmt.Sprintf("%s (QoS %d)", f.Filter, f.QoS))
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", printable(s.Client), printable(s.User), there, end, printable(strings.Join(filters, ", ")))
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", output.Printable(s.Client), output.Printable(s.User), there, end, output.Printable(strings.Join(filters, ", ")))
 	}
 	_ = w.Flush() // a strings.Builder never fails
 	return b.String()

@@ -13,6 +13,7 @@ import (
 	"dunlin/internal/base/task"
 	"dunlin/internal/ops/config"
 	"dunlin/internal/ops/logging"
+	"dunlin/internal/ops/output"
 	"dunlin/internal/ops/process"
 	"dunlin/server"
 )
@@ -87,7 +88,7 @@ func (d *daemon) run(opts *config.Options, stderr *os.File) (err error) {
 		return d.fatal(err)
 	}
 	if startedByHand(opts) && logging.IsTerminal(stderr) {
-		if err := printFirstSteps(stderr, d.server.ClientURL(), ink{logging.WantsColour(stderr)}); err != nil {
+		if err := printFirstSteps(stderr, d.server.ClientURL(), output.InkFor(stderr)); err != nil {
 			return err
 		}
 	}

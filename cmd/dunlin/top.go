@@ -18,6 +18,7 @@ import (
 
 	"dunlin/internal/base/figure"
 	"dunlin/internal/ops/logging"
+	"dunlin/internal/ops/output"
 	"dunlin/internal/proto/sysapi"
 )
 
@@ -129,9 +130,9 @@ func (p *port) top(ctx context.Context, o *topOptions, stdout *os.File) error {
 		case err != nil && (before == nil || !live):
 			return err
 		case err != nil: // the server may be back soon
-			fmt.Fprintf(stdout, "\r\x1b[K%s", printable(err.Error()))
+			fmt.Fprintf(stdout, "\r\x1b[K%s", output.Printable(err.Error()))
 		case live:
-			fmt.Fprint(stdout, "\x1b[H\x1b[2J", now.since(before).text(o, ink{logging.WantsColour(stdout)}))
+			fmt.Fprint(stdout, "\x1b[H\x1b[2J", now.since(before).text(o, output.InkFor(stdout)))
 		case before != nil:
 			return now.since(before).print(o, stdout)
 		}
@@ -327,37 +328,37 @@ func (v *topView) first(o *topOptions) {
 
 func (v *topView) print(o *topOptions, to io.Writer) error {
 	if !o.json {
-		_, err := io.WriteString(to, v.text(o, ink{}))
+		_, err := io.WriteString(to, v.text(o, output.Ink{}))
 		return err
 	}
 	v.first(o)
-	return writeJSON(to, v)
+	return output.WriteJSON(to, v)
 }
 
-func (v *topView) text(o *topOptions, i ink) string {
+func (v *topView) text(o *topOptions, i output.Ink) string {
 	v.first(o)
 	var b strings.Builder
 	var faults, drained []string
 	for _, name := range v.Silent {
-		faults = append(faults, printable(name)+" does not answer")
+		faults = append(faults, output.Printable(name)+" does not answer")
 	}
 	for _, s := range v.Servers {
 		switch s.Fault {
 		case "":
 		case sysapi.HealthLameDuck:
-			drained = append(drained, printable(s.Name)+" is drained: stop or restart it")
+			drained = append(drained, output.Printable(s.Name)+" is drained: stop or restart it")
 		default:
-			faults = append(faults, printable(s.Name)+": "+printable(s.Fault))
+			faults = append(faults, output.Printable(s.Name)+": "+output.Printable(s.Fault))
 		}
 	}
-	health := i.paint("32", "all healthy")
+	health := i.Paint("32", "all healthy")
 	switch {
 	case len(faults) > 0:
-		health = i.paint("1;31", count(len(faults), "fault"))
+		health = i.Paint("1;31", output.Count(len(faults), "fault"))
 	case len(drained) > 0:
 		health = fmt.Sprintf("%d drained", len(drained))
 	}
-	fmt.Fprintf(&b, "%s, %s, at %s\n", i.heading(count(len(v.Servers), "server")), health, v.Time.Local().Format(time.TimeOnly))
+	fmt.Fprintf(&b, "%s, %s, at %s\n", i.Heading(output.Count(len(v.Servers), "server")), health, v.Time.Local().Format(time.TimeOnly))
 	for _, f := range append(faults, drained...) {
 		fmt.Fprintf(&b, "  %s\n", f)
 	}
@@ -383,11 +384,11 @@ func (v *topView) text(o *topOptions, i ink) string {
 }
 
 // writeColumns writes a table after a blank line. The first columns hold names, the others figures.
-func writeColumns(b *strings.Builder, i ink, rows [][]string, names int) {
+func writeColumns(b *strings.Builder, i output.Ink, rows [][]string, names int) {
 	widths := make([]int, len(rows[0]))
 	for _, row := range rows {
 		for n := range row {
-			row[n] = cmp.Or(clip(printable(row[n])), "-")
+			row[n] = cmp.Or(clip(output.Printable(row[n])), "-")
 			widths[n] = max(widths[n], utf8.RuneCountInString(row[n]))
 		}
 	}
@@ -403,7 +404,7 @@ func writeColumns(b *strings.Builder, i ink, rows [][]string, names int) {
 		}
 		text := strings.TrimRight(line.String(), " ")
 		if n == 0 {
-			text = "\n" + i.heading(text)
+			text = "\n" + i.Heading(text)
 		}
 		b.WriteString(text + "\n")
 	}

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"dunlin/internal/ops/output"
 	"dunlin/internal/proto/sysapi"
 	"dunlin/internal/testkit"
 	"dunlin/server"
@@ -69,7 +70,7 @@ func TestTopOnATerminal(t *testing.T) {
 // TestTopDrained: a server that an operator has drained is not a fault.
 func TestTopDrained(t *testing.T) {
 	v := &topView{Servers: []topServer{{Name: "n1"}, {Name: "n2", Fault: sysapi.HealthLameDuck}}}
-	if text := v.text(&topOptions{}, ink{}); !strings.HasPrefix(text, "2 servers, 1 drained, at ") || !strings.Contains(text, "\n  n2 is drained: stop or restart it\n") {
+	if text := v.text(&topOptions{}, output.Ink{}); !strings.HasPrefix(text, "2 servers, 1 drained, at ") || !strings.Contains(text, "\n  n2 is drained: stop or restart it\n") {
 		t.Errorf("got\n%s", text)
 	}
 }

@@ -1,4 +1,4 @@
-package main
+package output
 
 import (
 	"fmt"
@@ -9,19 +9,21 @@ import (
 	"dunlin/internal/ops/logging"
 )
 
-// progressBar shows the progress of a command on a terminal.
-type progressBar struct {
+// ProgressBar shows the progress of a command on a terminal.
+type ProgressBar struct {
 	to    *os.File
 	room  int // columns of the terminal, 0 if there is none
 	shown time.Time
 }
 
-func newProgressBar(to *os.File) *progressBar {
+// NewProgressBar returns a bar that draws nothing unless to is a terminal.
+func NewProgressBar(to *os.File) *ProgressBar {
 	columns, _ := logging.Size(to)
-	return &progressBar{to: to, room: columns}
+	return &ProgressBar{to: to, room: columns}
 }
 
-func (b *progressBar) show(done, all uint64, text string) {
+// Show draws the bar, at most ten times per second.
+func (b *ProgressBar) Show(done, all uint64, text string) {
 	if b.room == 0 || time.Since(b.shown) < 100*time.Millisecond || all == 0 {
 		return
 	}
@@ -34,7 +36,8 @@ func (b *progressBar) show(done, all uint64, text string) {
 	fmt.Fprintf(b.to, "\r%s\x1b[K", string(line[:min(len(line), b.room-1)]))
 }
 
-func (b *progressBar) clear() {
+// Clear erases the bar.
+func (b *ProgressBar) Clear() {
 	if !b.shown.IsZero() {
 		fmt.Fprint(b.to, "\r\x1b[K")
 	}
