@@ -13,6 +13,7 @@ import (
 	"dunlin/internal/core/audit"
 	"dunlin/internal/ops/dashboard"
 	"dunlin/internal/ops/output"
+	"dunlin/internal/ops/remote"
 )
 
 var auditCommand = subcommand{
@@ -20,7 +21,7 @@ var auditCommand = subcommand{
 	short: "Find what is wrong on all servers, and what to do about it",
 	usage: []string{"[flags] [<url>]"},
 	about: `Finds problems on all servers, present and approaching, and says how to solve them. It asks the monitoring port of one
-server, by default ` + monitoring + `, and changes nothing.
+server, by default ` + remote.DefaultMonitor + `, and changes nothing.
 The exit code is 1 after a critical finding or a warning.
 `,
 	flags: []section{{"Flags", append([]flagHelp{
@@ -59,7 +60,7 @@ func runAudit(args []string, _, stdout, _ *os.File) error {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
 	report := new(dashboard.Report)
-	if err := port.get(ctx, "audit", "auditz", nil, report); err != nil {
+	if err := port.Get(ctx, "audit", "auditz", nil, report); err != nil {
 		return err
 	}
 	if asJSON {

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
 	"net/url"
 	"os"
 	"slices"
@@ -22,6 +21,7 @@ import (
 	"dunlin/internal/ops/logging"
 	"dunlin/internal/ops/output"
 	"dunlin/internal/ops/process"
+	"dunlin/internal/ops/remote"
 	"dunlin/internal/proto/sysapi"
 )
 
@@ -41,7 +41,7 @@ type devLive struct {
 // devRow is what the table shows about a node.
 type devRow struct {
 	name, address, state string
-	monitor              port
+	monitor              *remote.Monitor
 	counts               topCounts // the latest; empty before the first answer
 	led                  int
 	in, out              float64 // messages per second
@@ -210,10 +210,8 @@ func (l *devLive) set(i int, state string) {
 func (l *devLive) add(i int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.rows = append(l.rows, devRow{
-		name: l.name(i), address: l.nodes[i].ClientURL(), state: devRuns,
-		monitor: port{&url.URL{Scheme: "http", Host: l.address(l.ports[i].Monitor)}, http.Client{Timeout: devLook / 2}},
-	})
+	monitor := remote.NewMonitor(&url.URL{Scheme: "http", Host: l.address(l.ports[i].Monitor)}, nil, devLook/2)
+	l.rows = append(l.rows, devRow{name: l.name(i), address: l.nodes[i].ClientURL(), state: devRuns, monitor: monitor})
 }
 
 func (l *devLive) process(i int) *devProcess { return l.nodes[i].(*devProcess) }
@@ -317,15 +315,15 @@ func (l *devLive) look(ctx context.Context) {
 		asked.Go("node", func(context.Context) {
 			var now topCounts
 			var streams sysapi.Jsz
-			err := r.monitor.get(ctx, "dev", "varz", nil, &now.Varz)
+			err := r.monitor.Get(ctx, "dev", "varz", nil, &now.Varz)
 			if err == nil && l.flags.store != "" {
-				err = r.monitor.get(ctx, "dev", "jsz", url.Values{"raft": {"true"}}, &streams)
+				err = r.monitor.Get(ctx, "dev", "jsz", url.Values{"raft": {"true"}}, &streams)
 			}
 			if r.silent = err != nil; r.silent {
 				return
 			}
 			if before := r.counts.Varz; !before.Now.IsZero() {
-				each := rates(now.Varz.Now.Sub(before.Now))
+				each := remote.Rates(now.Varz.Now.Sub(before.Now))
 				r.in, r.out = each(now.Varz.InMsgs, before.InMsgs), each(now.Varz.OutMsgs, before.OutMsgs)
 			}
 			r.counts, r.led = now, streams.StreamsLeader

@@ -1,13 +1,13 @@
 package main
 
 import (
-	"crypto/tls"
-	"crypto/x509"
+	"cmp"
 	"flag"
 	"fmt"
-	"os"
+	"time"
 
 	"dunlin/internal/ops/migrate"
+	"dunlin/internal/ops/remote"
 )
 
 // clientPort is the usual address of a server's client port.
@@ -34,28 +34,35 @@ func (f *loginFlags) add(set *flag.FlagSet) {
 
 // login returns the options for a connection with this name.
 func (f *loginFlags) login(name string) (*migrate.Login, error) {
-	config, err := clientTLS(f.tls.ca, f.tls.cert, f.tls.key)
+	config, err := remote.TLSConfig(f.tls.ca, f.tls.cert, f.tls.key)
 	return &migrate.Login{Name: name, URLs: f.urls, Credentials: f.creds, TLS: config}, err
 }
 
-// clientTLS returns the TLS configuration of a client. Any of the files may be "".
-func clientTLS(ca, cert, key string) (*tls.Config, error) {
-	config := &tls.Config{MinVersion: tls.VersionTLS12}
-	if ca != "" {
-		text, err := os.ReadFile(ca)
-		if err != nil {
-			return nil, err
-		}
-		if config.RootCAs = x509.NewCertPool(); !config.RootCAs.AppendCertsFromPEM(text) {
-			return nil, fmt.Errorf("%s has no certificate in PEM", ca)
-		}
+// askHelp describes the flags of commands that query a monitoring port.
+var askHelp = []flagHelp{
+	{"--tlscacert", "<file>", "CA certificates to check the server's certificate with"},
+	{"--tlscert", "<file>", "Client certificate, if the server requires one"},
+	{"--tlskey", "<file>", "Key of that certificate"},
+}
+
+// askFlags say how to reach a monitoring port.
+type askFlags struct{ ca, cert, key string }
+
+func (f *askFlags) add(set *flag.FlagSet) {
+	set.StringVar(&f.ca, "tlscacert", "", "")
+	set.StringVar(&f.cert, "tlscert", "", "")
+	set.StringVar(&f.key, "tlskey", "", "")
+}
+
+// port returns the port whose address is the only argument, or the usual one.
+func (f *askFlags) port(set *flag.FlagSet) (*remote.Monitor, error) {
+	if set.NArg() > 1 {
+		return nil, fmt.Errorf("unexpected word %q after the address", set.Arg(1))
 	}
-	if cert != "" || key != "" {
-		pair, err := tls.LoadX509KeyPair(cert, key)
-		if err != nil {
-			return nil, fmt.Errorf("certificate %q with key %q: %w", cert, key, err)
-		}
-		config.Certificates = []tls.Certificate{pair}
+	base, err := remote.MonitorURL(cmp.Or(set.Arg(0), remote.DefaultMonitor))
+	if err != nil {
+		return nil, err
 	}
-	return config, nil
+	config, err := remote.TLSConfig(f.ca, f.cert, f.key)
+	return remote.NewMonitor(base, config, 30*time.Second), err
 }

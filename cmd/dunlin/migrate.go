@@ -15,6 +15,7 @@ import (
 	"dunlin/internal/ops/logging"
 	"dunlin/internal/ops/migrate"
 	"dunlin/internal/ops/output"
+	"dunlin/internal/ops/remote"
 )
 
 var migrateCommand = subcommand{
@@ -87,7 +88,7 @@ func parseMigrateFlags(args []string) (*migrateFlags, error) {
 	case o.From.URLs == "" || o.To.URLs == "":
 		return nil, errors.New("dunlin migrate needs --from and --to, such as --from nats://old:4222 --to nats://new:4222")
 	}
-	config, err := clientTLS(to.ca, to.cert, to.key)
+	config, err := remote.TLSConfig(to.ca, to.cert, to.key)
 	o.From.TLS, o.To.TLS = config, config
 	return f, err
 }

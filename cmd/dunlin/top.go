@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math"
 	"net/url"
 	"os"
 	"os/signal"
@@ -19,6 +18,7 @@ import (
 	"dunlin/internal/base/figure"
 	"dunlin/internal/ops/logging"
 	"dunlin/internal/ops/output"
+	"dunlin/internal/ops/remote"
 	"dunlin/internal/proto/sysapi"
 )
 
@@ -27,7 +27,7 @@ var topCommand = subcommand{
 	short: "Watch all servers and their busiest clients",
 	usage: []string{"[flags] [<url>]"},
 	about: `Shows the servers of a system and their busiest connections, until Ctrl-C ends it. It asks the monitoring port of one
-server, by default ` + monitoring + `. Without a terminal it prints once.
+server, by default ` + remote.DefaultMonitor + `. Without a terminal it prints once.
 `,
 	flags: []section{{"Flags", append([]flagHelp{
 		{"--sort", "<order>", "Connections with the most of this come first: bytes (a second, the\ndefault), msgs (a second), pending, subs or rtt"},
@@ -115,15 +115,15 @@ func runTop(args []string, _, stdout, _ *os.File) error {
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
-	return port.top(ctx, &o, stdout)
+	return showTop(ctx, port, &o, stdout)
 }
 
-// top keeps updating a terminal, or writes once to anything else.
-func (p *port) top(ctx context.Context, o *topOptions, stdout *os.File) error {
+// showTop keeps updating a terminal, or writes once to anything else.
+func showTop(ctx context.Context, p *remote.Monitor, o *topOptions, stdout *os.File) error {
 	live := logging.IsTerminal(stdout) && !o.json
 	var before *topSample
 	for {
-		now, err := p.sample(ctx, o)
+		now, err := takeSample(ctx, p, o)
 		switch {
 		case ctx.Err() != nil:
 			return nil
@@ -195,17 +195,17 @@ type topClient struct {
 	server   string
 }
 
-func (p *port) sample(ctx context.Context, o *topOptions) (*topSample, error) {
+func takeSample(ctx context.Context, p *remote.Monitor, o *topOptions) (*topSample, error) {
 	var all struct {
 		Silent  []string
 		Servers []topCounts
 	}
-	if err := p.get(ctx, "top", "ui/data/overview", nil, &all); err != nil {
+	if err := p.Get(ctx, "top", "ui/data/overview", nil, &all); err != nil {
 		return nil, err
 	}
 	s := &topSample{at: time.Now(), silent: all.Silent, servers: all.Servers, connections: map[connectionID]topClient{}}
 	for _, sort := range topOrders[o.sort].sorts {
-		if err := p.get(ctx, "top", "ui/data/connections", url.Values{"sort": {sort}}, &all); err != nil {
+		if err := p.Get(ctx, "top", "ui/data/connections", url.Values{"sort": {sort}}, &all); err != nil {
 			return nil, err
 		}
 		for _, server := range all.Servers {
@@ -273,7 +273,7 @@ func (s *topSample) since(before *topSample) *topView {
 		}
 		if i := before.find(now.ID); i >= 0 {
 			was := before.servers[i].Varz
-			each := rates(n.Now.Sub(was.Now))
+			each := remote.Rates(n.Now.Sub(was.Now))
 			t.MsgsIn, t.MsgsOut = each(n.InMsgs, was.InMsgs), each(n.OutMsgs, was.OutMsgs)
 			t.BytesIn, t.BytesOut = each(n.InBytes, was.InBytes), each(n.OutBytes, was.OutBytes)
 		}
@@ -290,7 +290,7 @@ func (s *topSample) since(before *topSample) *topView {
 		c.rtt, _ = time.ParseDuration(now.RTT) // 0 if not measured yet
 		if before != nil {
 			if was, ok := before.connections[id]; ok {
-				each := rates(s.at.Sub(before.at))
+				each := remote.Rates(s.at.Sub(before.at))
 				c.MsgsIn, c.MsgsOut = each(now.InMsgs, was.InMsgs), each(now.OutMsgs, was.OutMsgs)
 				c.BytesIn, c.BytesOut = each(now.InBytes, was.InBytes), each(now.OutBytes, was.OutBytes)
 			}
@@ -305,16 +305,6 @@ func (s *topSample) find(id string) int {
 		return -1
 	}
 	return slices.IndexFunc(s.servers, func(c topCounts) bool { return c.ID == id })
-}
-
-// rates returns how much a counter has grown per second. If it has shrunk, the server has restarted.
-func rates(over time.Duration) func(now, before int64) float64 {
-	return func(now, before int64) float64 {
-		if over <= 0 {
-			return 0
-		}
-		return math.Round(float64(max(0, now-before)) / over.Seconds())
-	}
 }
 
 // first keeps only the connections to show, in their order.

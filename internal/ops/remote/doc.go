@@ -1,0 +1,2 @@
+// Package remote is how the commands of dunlin reach a running server: over its monitoring port.
+package remote
