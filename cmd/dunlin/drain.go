@@ -12,10 +12,9 @@ import (
 	"syscall"
 	"time"
 
-	"dunlin/internal/base/task"
 	"dunlin/internal/ops/logging"
-	"dunlin/internal/ops/migrate"
 	"dunlin/internal/ops/output"
+	"dunlin/internal/ops/remote"
 	"dunlin/internal/proto/sysapi"
 )
 
@@ -67,9 +66,7 @@ func runDrain(args []string, _, stdout, _ *os.File) error {
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
-	tasks := task.NewGroup("drain")
-	defer tasks.Close()
-	c, err := migrate.Dial(ctx, tasks, login)
+	c, err := remote.Dial(ctx, login)
 	if err != nil {
 		return err
 	}
@@ -80,7 +77,7 @@ func runDrain(args []string, _, stdout, _ *os.File) error {
 
 // drain follows the progress of a server that is being drained.
 type drain struct {
-	client *migrate.Client
+	client *remote.Conn
 	name   string
 	id     string
 	to     io.Writer

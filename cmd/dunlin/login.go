@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"time"
 
-	"dunlin/internal/ops/migrate"
 	"dunlin/internal/ops/remote"
 )
 
@@ -33,9 +32,9 @@ func (f *loginFlags) add(set *flag.FlagSet) {
 }
 
 // login returns the options for a connection with this name.
-func (f *loginFlags) login(name string) (*migrate.Login, error) {
+func (f *loginFlags) login(name string) (*remote.Login, error) {
 	config, err := remote.TLSConfig(f.tls.ca, f.tls.cert, f.tls.key)
-	return &migrate.Login{Name: name, URLs: f.urls, Credentials: f.creds, TLS: config}, err
+	return &remote.Login{Name: name, URLs: f.urls, Credentials: f.creds, TLS: config}, err
 }
 
 // askHelp describes the flags of commands that query a monitoring port.

@@ -15,9 +15,8 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"dunlin/internal/base/task"
-	"dunlin/internal/ops/migrate"
 	"dunlin/internal/ops/output"
+	"dunlin/internal/ops/remote"
 	"dunlin/internal/proto/sysapi"
 )
 
@@ -46,7 +45,7 @@ var mqttCommand = subcommand{
 
 // mqttFlags are the flags of "dunlin mqtt".
 type mqttFlags struct {
-	login        *migrate.Login
+	login        *remote.Login
 	action       string
 	client, user string
 	asJSON       bool
@@ -84,9 +83,7 @@ func runMQTT(args []string, _, stdout, _ *os.File) error {
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
-	tasks := task.NewGroup("mqtt")
-	defer tasks.Close()
-	c, err := migrate.Dial(ctx, tasks, f.login)
+	c, err := remote.Dial(ctx, f.login)
 	if err != nil {
 		return err
 	}
@@ -105,7 +102,7 @@ func runMQTT(args []string, _, stdout, _ *os.File) error {
 	return err
 }
 
-func askMQTT(ctx context.Context, c *migrate.Client, subject string, question, answer any) error {
+func askMQTT(ctx context.Context, c *remote.Conn, subject string, question, answer any) error {
 	body, err := json.Marshal(question)
 	if err != nil {
 		return err
@@ -116,7 +113,7 @@ func askMQTT(ctx context.Context, c *migrate.Client, subject string, question, a
 	return json.Unmarshal(body, answer)
 }
 
-func removeSession(ctx context.Context, c *migrate.Client, f *mqttFlags) error {
+func removeSession(ctx context.Context, c *remote.Conn, f *mqttFlags) error {
 	var a sysapi.MQTTRemoved
 	if err := askMQTT(ctx, c, sysapi.MQTTRemoveSubject, &sysapi.MQTTRemove{Client: f.client, User: f.user}, &a); err != nil {
 		return err
@@ -128,7 +125,7 @@ func removeSession(ctx context.Context, c *migrate.Client, f *mqttFlags) error {
 }
 
 // listSessions sorts by client id and user. The server returns sessions in the order in which they were last stored.
-func listSessions(ctx context.Context, c *migrate.Client) ([]sysapi.MQTTSession, error) {
+func listSessions(ctx context.Context, c *remote.Conn) ([]sysapi.MQTTSession, error) {
 	list := []sysapi.MQTTSession{}
 	for next := uint64(0); ; {
 		var a sysapi.MQTTSessions

@@ -16,7 +16,7 @@ var layers = []string{
 type dependency struct {
 	reason string
 	tests  bool   // only in tests and examples
-	also   string // another package that may import it
+	also   string // a directory whose packages may import it, too
 }
 
 var dependencies = map[string]dependency{
@@ -33,7 +33,7 @@ var dependencies = map[string]dependency{
 	"google.golang.org/protobuf":            {reason: "the messages of go.etcd.io/raft"},
 	"github.com/KimMachineGun/automemlimit": {reason: "how much memory a container gives the process, for the limit of streams in memory"},
 	"github.com/chromedp":                   {reason: "drives a real browser", tests: true},
-	"github.com/nats-io/nats.go":            {reason: "the official client, as the counterpart in tests; dunlin bench measures what it sees", tests: true, also: "internal/ops/bench"},
+	"github.com/nats-io/nats.go":            {reason: "the official client: the counterpart in tests, and what the commands of dunlin connect with", tests: true, also: "internal/ops"},
 	"github.com/cockroachdb/datadriven":     {reason: "tests as scripts", tests: true},
 	"go.uber.org/goleak":                    {reason: "finds goroutines that outlive a test", tests: true},
 	"pgregory.net/rapid":                    {reason: "property-based tests against a model", tests: true},
@@ -121,7 +121,7 @@ func dependenciesAreListed(t *tree) (wrong []string) {
 			switch {
 			case !ok:
 				wrong = append(wrong, s.at(spec, "%s is not in the table of dependencies", name))
-			case g.tests && !s.test && s.dir() != g.also && !s.in("examples") && !forTestsOnly(s.dir()):
+			case g.tests && !s.test && (g.also == "" || !s.in(g.also)) && !s.in("examples") && !forTestsOnly(s.dir()):
 				wrong = append(wrong, s.at(spec, "%s is for tests only: %s", name, g.reason))
 			}
 		}

@@ -104,6 +104,8 @@ func rules() []rule {
 			one("internal/core/perm/a.go", "package perm\nimport _ \"github.com/nats-io/nats.go\"\n", "for tests only"),
 			one("internal/core/perm/a_test.go", "package perm\nimport _ \"github.com/nats-io/nats.go\"\n"),
 			one("internal/ops/bench/a.go", "package bench\nimport _ \"github.com/nats-io/nats.go\"\n"),
+			one("internal/ops/remote/a.go", "package remote\nimport _ \"github.com/nats-io/nats.go\"\n"),
+			one("server/a.go", "package server\nimport _ \"github.com/nats-io/nats.go\"\n", "for tests only"),
 			one("internal/engine/authn/a.go", "package authn\nimport _ \"golang.org/x/crypto/bcrypt\"\n"),
 			{files: map[string]string{"bench/go.mod": "module bench\n", "bench/a.go": "package main\nimport _ \"github.com/some/thing\"\n"}},
 		}},

@@ -7,27 +7,46 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net"
 	"slices"
 	"strings"
 	"time"
 
+	"dunlin/internal/ops/remote"
 	"dunlin/internal/proto/jsapi"
 )
 
+// account is the JetStream account on one side of the migration.
+type account struct {
+	*remote.Conn
+	tap *tap
+}
+
+func dialAccount(ctx context.Context, login remote.Login) (*account, error) {
+	c := new(account)
+	login.Wrap = func(conn net.Conn) net.Conn {
+		c.tap = newTap(conn)
+		return c.tap
+	}
+	var err error
+	c.Conn, err = remote.Dial(ctx, &login)
+	return c, err
+}
+
 // call makes an API request, and parses the response.
-func call[T any](ctx context.Context, c *Client, what string, request any) (*T, error) {
+func call[T any](ctx context.Context, c *account, what string, request any) (*T, error) {
 	return ask[T](ctx, c, jsapi.Prefix("")+what, request)
 }
 
 // ask is call for any subject.
-func ask[T any](ctx context.Context, c *Client, subject string, request any) (*T, error) {
+func ask[T any](ctx context.Context, c *account, subject string, request any) (*T, error) {
 	var body []byte
 	if request != nil {
 		body = jsapi.Encode(request)
 	}
 	text, err := c.Request(ctx, subject, body)
-	if errors.Is(err, errNobody) {
-		return nil, fmt.Errorf("%s has no JetStream for this user", c.to)
+	if errors.Is(err, remote.ErrNoResponders) {
+		return nil, fmt.Errorf("%s has no JetStream for this user", c.Host)
 	}
 	if err != nil {
 		return nil, err
@@ -36,11 +55,11 @@ func ask[T any](ctx context.Context, c *Client, subject string, request any) (*T
 }
 
 // read parses a response, which may be an error.
-func read[T any](c *Client, subject string, text []byte) (*T, error) {
+func read[T any](c *account, subject string, text []byte) (*T, error) {
 	var refused jsapi.Response
 	answer := new(T)
 	if err := errors.Join(json.Unmarshal(text, &refused), json.Unmarshal(text, answer)); err != nil {
-		return nil, fmt.Errorf("%s answers %s with an unknown message: %w", c.to, subject, err)
+		return nil, fmt.Errorf("%s answers %s with an unknown message: %w", c.Host, subject, err)
 	}
 	if refused.Error != nil {
 		return nil, refused.Error
@@ -49,7 +68,7 @@ func read[T any](c *Client, subject string, text []byte) (*T, error) {
 }
 
 // streams lists the streams of the account, by name.
-func (c *Client) streams(ctx context.Context) (map[string]*jsapi.StreamInfo, error) {
+func (c *account) streams(ctx context.Context) (map[string]*jsapi.StreamInfo, error) {
 	all := map[string]*jsapi.StreamInfo{}
 	for {
 		page, err := call[jsapi.StreamListResponse](ctx, c, "STREAM.LIST", &jsapi.StreamsRequest{Paging: jsapi.Paging{Offset: len(all)}})
@@ -57,7 +76,7 @@ func (c *Client) streams(ctx context.Context) (map[string]*jsapi.StreamInfo, err
 			return nil, err
 		}
 		if gone := slices.Concat(page.Missing, slices.Collect(maps.Keys(page.Offline))); len(gone) > 0 {
-			return nil, fmt.Errorf("%s cannot serve the streams %s now; bring all its servers back first", c.to, strings.Join(gone, ", "))
+			return nil, fmt.Errorf("%s cannot serve the streams %s now; bring all its servers back first", c.Host, strings.Join(gone, ", "))
 		}
 		before := len(all)
 		for _, s := range page.Streams {
@@ -69,19 +88,19 @@ func (c *Client) streams(ctx context.Context) (map[string]*jsapi.StreamInfo, err
 	}
 }
 
-func (c *Client) stream(ctx context.Context, name string) (*jsapi.StreamInfo, error) {
+func (c *account) stream(ctx context.Context, name string) (*jsapi.StreamInfo, error) {
 	return c.info(ctx, name, nil)
 }
 
 // details returns a stream with the list of its deleted messages.
-func (c *Client) details(ctx context.Context, name string) (*jsapi.StreamInfo, error) {
+func (c *account) details(ctx context.Context, name string) (*jsapi.StreamInfo, error) {
 	return c.info(ctx, name, &jsapi.StreamInfoRequest{DeletedDetails: true})
 }
 
-func (c *Client) info(ctx context.Context, name string, request any) (*jsapi.StreamInfo, error) {
+func (c *account) info(ctx context.Context, name string, request any) (*jsapi.StreamInfo, error) {
 	answer, err := call[jsapi.StreamInfoResponse](ctx, c, "STREAM.INFO."+name, request)
 	if err == nil && answer.StreamInfo == nil {
-		err = fmt.Errorf("%s answers without the state of stream %q", c.to, name)
+		err = fmt.Errorf("%s answers without the state of stream %q", c.Host, name)
 	}
 	if err != nil {
 		return nil, err
@@ -90,7 +109,7 @@ func (c *Client) info(ctx context.Context, name string, request any) (*jsapi.Str
 }
 
 // consumers lists the consumers of a stream, by name.
-func (c *Client) consumers(ctx context.Context, stream string) ([]*jsapi.ConsumerInfo, error) {
+func (c *account) consumers(ctx context.Context, stream string) ([]*jsapi.ConsumerInfo, error) {
 	var all []*jsapi.ConsumerInfo
 	for {
 		page, err := call[jsapi.ConsumerListResponse](ctx, c, "CONSUMER.LIST."+stream, &jsapi.Paging{Offset: len(all)})
@@ -106,12 +125,12 @@ func (c *Client) consumers(ctx context.Context, stream string) ([]*jsapi.Consume
 }
 
 // pause pauses a consumer until a time; zero resumes it.
-func (c *Client) pause(ctx context.Context, stream, consumer string, until time.Time) error {
+func (c *account) pause(ctx context.Context, stream, consumer string, until time.Time) error {
 	_, err := call[jsapi.PauseResponse](ctx, c, "CONSUMER.PAUSE."+stream+"."+consumer, &jsapi.PauseRequest{PauseUntil: until})
 	return err
 }
 
-func (c *Client) update(ctx context.Context, config *jsapi.StreamConfig) error {
+func (c *account) update(ctx context.Context, config *jsapi.StreamConfig) error {
 	_, err := call[jsapi.StreamResponse](ctx, c, "STREAM.UPDATE."+config.Name, config)
 	return err
 }
@@ -120,42 +139,27 @@ func (c *Client) update(ctx context.Context, config *jsapi.StreamConfig) error {
 const deletesMax = 256
 
 // deleteMsgs deletes messages. It ignores those that are already gone.
-func (c *Client) deleteMsgs(ctx context.Context, stream string, seqs []uint64) error {
-	subject, inbox, answers := jsapi.Prefix("")+"STREAM.MSG.DELETE."+stream, c.reply(), make(chan error, deletesMax)
-	stop, err := c.Subscribe(inbox, func(m *Msg) {
-		_, err := read[jsapi.Done](c, subject, m.Body)
-		select {
-		case answers <- err:
-		default: // more answers than requests
-		}
-	})
+func (c *account) deleteMsgs(ctx context.Context, stream string, seqs []uint64) error {
+	subject := jsapi.Prefix("") + "STREAM.MSG.DELETE." + stream
+	inbox, err := c.Inbox()
 	if err != nil {
 		return err
 	}
-	defer stop()
-	late := time.NewTimer(answerWait)
-	defer late.Stop()
-	for open := 0; len(seqs) > 0 || open > 0; {
-		if len(seqs) > 0 && open < deletesMax {
-			if err := c.Publish(subject, inbox, nil, jsapi.Encode(&jsapi.MsgDeleteRequest{Seq: seqs[0], NoErase: true})); err != nil {
+	defer inbox.Unsubscribe()
+	for open := 0; len(seqs) > 0 || open > 0; open-- {
+		for ; len(seqs) > 0 && open < deletesMax; seqs, open = seqs[1:], open+1 {
+			if err := c.Send(subject, inbox.Subject, jsapi.Encode(&jsapi.MsgDeleteRequest{Seq: seqs[0], NoErase: true})); err != nil {
 				return err
 			}
-			seqs, open = seqs[1:], open+1
-			continue
 		}
-		select {
-		case err := <-answers:
-			if err != nil && !errors.Is(err, jsapi.ErrSequenceNotFound) {
-				return fmt.Errorf("deleting messages: %w", err)
-			}
-			open--
-			late.Reset(answerWait)
-		case <-late.C:
-			return fmt.Errorf("%s does not answer within %s", c.to, answerWait)
-		case <-c.ended:
-			return c.err
-		case <-ctx.Done():
-			return context.Cause(ctx)
+		wait, cancel := c.WithReplyTimeout(ctx)
+		reply, err := c.Next(wait, inbox)
+		cancel()
+		if err != nil {
+			return err
+		}
+		if _, err := read[jsapi.Done](c, subject, reply.Data); err != nil && !errors.Is(err, jsapi.ErrSequenceNotFound) {
+			return fmt.Errorf("deleting messages: %w", err)
 		}
 	}
 	return nil

@@ -1,11 +1,12 @@
 package migrate
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+
+	"github.com/nats-io/nats.go"
 
 	"dunlin/internal/core/stream"
 	"dunlin/internal/engine/archive"
@@ -19,74 +20,54 @@ const (
 
 // backup is the backup of a stream, as a server sends it.
 type backup struct {
-	from   *Client
-	state  jsapi.StreamState
-	chunks chan chunk
-	stop   func()
+	from  *account
+	state jsapi.StreamState
+	inbox *nats.Subscription
 }
 
-// chunk is a part of a backup. The last one is empty.
-type chunk struct {
-	body []byte
-	ack  string // the subject that confirms it
-	err  error
-}
-
-func (c *Client) backup(ctx context.Context, stream string, chunkBytes int) (*backup, error) {
-	b := &backup{from: c, chunks: make(chan chunk, windowBytes/chunkBytes+2)}
-	inbox := c.reply()
-	stop, err := c.Subscribe(inbox, b.take)
+func (c *account) backup(ctx context.Context, stream string, chunkBytes int) (*backup, error) {
+	inbox, err := c.Inbox()
 	if err != nil {
 		return nil, err
 	}
-	b.stop = stop
-	begun, err := call[jsapi.SnapshotResponse](ctx, c, "STREAM.SNAPSHOT."+stream, &jsapi.SnapshotRequest{DeliverSubject: inbox, ChunkSize: chunkBytes, WindowSize: windowBytes})
+	b := &backup{from: c, inbox: inbox}
+	begun, err := call[jsapi.SnapshotResponse](ctx, c, "STREAM.SNAPSHOT."+stream, &jsapi.SnapshotRequest{DeliverSubject: inbox.Subject, ChunkSize: chunkBytes, WindowSize: windowBytes})
 	if err == nil && begun.State == nil {
 		err = errors.New("the backup does not say what it has")
 	}
 	if err != nil {
-		stop()
+		b.stop()
 		return nil, err
 	}
 	b.state = *begun.State
 	return b, nil
 }
 
-func (b *backup) take(m *Msg) {
-	c := chunk{body: bytes.Clone(m.Body), ack: m.Reply}
-	status := bytes.TrimSpace(bytes.TrimPrefix(m.Header, []byte("NATS/1.0")))
-	if len(m.Body) == 0 && len(status) > 0 && !bytes.HasPrefix(status, []byte("204")) {
-		c.err = fmt.Errorf("the backup ended early: %s", status)
-	}
-	select {
-	case b.chunks <- c:
-	default:
-		b.from.end(errors.New("the server sends more of a backup than was confirmed"))
-	}
-}
+func (b *backup) stop() { _ = b.inbox.Unsubscribe() } // fails only if the connection has ended
 
-func (b *backup) next(ctx context.Context) (chunk, error) {
-	select {
-	case c := <-b.chunks:
-		return c, c.err
-	case <-b.from.ended:
-		return chunk{}, b.from.err
-	case <-ctx.Done():
-		return chunk{}, context.Cause(ctx)
+// next returns the next chunk. The last one is empty.
+func (b *backup) next(ctx context.Context) (*nats.Msg, error) {
+	chunk, err := b.from.Next(ctx, b.inbox)
+	if err != nil {
+		return nil, err
 	}
+	if status := chunk.Header.Get("Status"); len(chunk.Data) == 0 && status != "" && status != "204" {
+		return nil, fmt.Errorf("the backup ended early: %s %s", status, chunk.Header.Get("Description"))
+	}
+	return chunk, nil
 }
 
 // confirm asks for another chunk.
-func (b *backup) confirm(c *chunk) error {
-	if c.ack == "" {
+func (b *backup) confirm(chunk *nats.Msg) error {
+	if chunk.Reply == "" {
 		return nil
 	}
-	return b.from.Publish(c.ack, "", nil, nil)
+	return b.from.Send(chunk.Reply, "", nil)
 }
 
 // positions reads the positions of a stream's consumers. In the current format of backups they come first, and the rest
 // is not read.
-func (c *Client) positions(ctx context.Context, stream string) (map[string]*archive.Consumer, error) {
+func (c *account) positions(ctx context.Context, stream string) (map[string]*archive.Consumer, error) {
 	b, err := c.backup(ctx, stream, chunkMax)
 	if err != nil {
 		return nil, err
@@ -109,16 +90,16 @@ type backupReader struct {
 func (r *backupReader) Read(p []byte) (int, error) {
 	if len(r.rest) == 0 {
 		c, err := r.next(r.ctx)
-		if err == nil && len(c.body) == 0 {
+		if err == nil && len(c.Data) == 0 {
 			err = io.EOF
 		}
 		if err == nil {
-			err = r.confirm(&c)
+			err = r.confirm(c)
 		}
 		if err != nil {
 			return 0, err
 		}
-		r.rest = c.body
+		r.rest = c.Data
 	}
 	n := copy(p, r.rest)
 	r.rest = r.rest[n:]

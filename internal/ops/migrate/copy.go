@@ -79,7 +79,7 @@ func (m *migration) pipe(ctx context.Context, s *Stream) error {
 		if err != nil {
 			return err
 		}
-		if len(c.body) == 0 {
+		if len(c.Data) == 0 {
 			ctx, cancel := context.WithTimeout(ctx, finishWait)
 			defer cancel()
 			made, err := ask[jsapi.StreamCreateResponse](ctx, m.to, into.DeliverSubject, nil)
@@ -88,7 +88,7 @@ func (m *migration) pipe(ctx context.Context, s *Stream) error {
 			}
 			return err
 		}
-		answer, err := m.to.Request(ctx, into.DeliverSubject, c.body)
+		answer, err := m.to.Request(ctx, into.DeliverSubject, c.Data)
 		if err != nil {
 			return err
 		}
@@ -96,10 +96,10 @@ func (m *migration) pipe(ctx context.Context, s *Stream) error {
 			_, err = read[jsapi.Response](m.to, into.DeliverSubject, answer)
 			return errors.Join(errors.New("the new side stopped the restore"), err)
 		}
-		if err := from.confirm(&c); err != nil {
+		if err := from.confirm(c); err != nil {
 			return err
 		}
-		done += uint64(len(c.body))
+		done += uint64(len(c.Data))
 		m.o.Progress(s, min(done, s.State.Bytes), s.State.Bytes)
 	}
 }

@@ -1,8 +1,7 @@
 // Package migrate moves the streams of an account from one server or cluster to another while clients work. Its user
 // interface is the command "dunlin migrate".
 //
-// Owns: the plan, the relay between the two sides, switching each stream, and its own NATS client (the official one is
-// only for tests and dunlin bench).
+// Owns: the plan, the relay between the two sides, and switching each stream.
 //
 // Does not own: flags and what the terminal shows (cmd/dunlin); backups and mirrors, which the two servers create.
 //
@@ -28,11 +27,12 @@
 //
 // # Concurrency
 //
-// Any goroutine may use a [Client]. The functions of its subscriptions run on its reader, and must not wait for an
-// answer to the same client. Everything else belongs to the caller of [Run].
+// The relay's handlers run on the goroutine in which nats.go reads the connection, and must not wait for a reply.
+// Everything else belongs to the caller of [Run].
 //
 // # Invariants
 //
 //   - At most one side accepts messages for a stream.
 //   - Nothing is deleted on the old side.
+//   - Messages arrive byte for byte, headers included (tap.go).
 package migrate

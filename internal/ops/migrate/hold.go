@@ -86,7 +86,7 @@ func incomplete(c *jsapi.StreamConfig) *jsapi.StreamConfig {
 }
 
 // rest pauses the consumers of a stream, and gives their clients some time to acknowledge what they have received.
-func (c *Client) rest(ctx context.Context, stream string) error {
+func (c *account) rest(ctx context.Context, stream string) error {
 	consumers, err := c.consumers(ctx, stream)
 	if err != nil {
 		return err
@@ -114,7 +114,7 @@ func (c *Client) rest(ctx context.Context, stream string) error {
 }
 
 // resume ends the pause of consumers that rest has paused.
-func (c *Client) resume(ctx context.Context, stream string) error {
+func (c *account) resume(ctx context.Context, stream string) error {
 	consumers, err := c.consumers(ctx, stream)
 	if err != nil {
 		return err
@@ -130,7 +130,7 @@ func (c *Client) resume(ctx context.Context, stream string) error {
 }
 
 // settle waits until a held stream has stored the messages that were on their way.
-func (c *Client) settle(ctx context.Context, stream string) error {
+func (c *account) settle(ctx context.Context, stream string) error {
 	last, first := uint64(0), true
 	return poll(ctx, func() (bool, error) {
 		info, err := c.stream(ctx, stream)

@@ -6,13 +6,13 @@ import (
 	"fmt"
 	"time"
 
-	"dunlin/internal/base/task"
+	"dunlin/internal/ops/remote"
 	"dunlin/internal/proto/jsapi"
 )
 
 // Options say what to move, and where. The functions are never called at the same time.
 type Options struct {
-	From, To Login
+	From, To remote.Login
 	// Replicas is the number of replicas of the new streams; 0 keeps the old number if the new side is a cluster.
 	Replicas int
 	// Planned is called before anything changes. If it returns false, Run ends.
@@ -32,22 +32,20 @@ const undoWait = 30 * time.Second
 // migration is one run.
 type migration struct {
 	o        *Options
-	tasks    *task.Group
-	from, to *Client
+	from, to *account
 	streams  []*Stream
 	relays   map[string]func() // by stream, functions that end the relay of its messages; for the reader of the new side
 }
 
 // Run moves all streams that have not been moved yet.
 func Run(ctx context.Context, o *Options) error {
-	m := &migration{o: o, tasks: task.NewGroup("migrate"), relays: map[string]func(){}}
-	defer m.tasks.Close()
+	m := &migration{o: o, relays: map[string]func(){}}
 	var err error
-	if m.from, err = Dial(ctx, m.tasks, &o.From); err != nil {
+	if m.from, err = dialAccount(ctx, o.From); err != nil {
 		return fmt.Errorf("connecting to the old side: %w", err)
 	}
 	defer m.from.Close()
-	if m.to, err = Dial(ctx, m.tasks, &o.To); err != nil {
+	if m.to, err = dialAccount(ctx, o.To); err != nil {
 		return fmt.Errorf("connecting to the new side: %w", err)
 	}
 	defer m.to.Close()

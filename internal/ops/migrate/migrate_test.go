@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"dunlin/internal/ops/migrate"
+	"dunlin/internal/ops/remote"
 	"dunlin/internal/testkit"
 	"dunlin/server"
 )
@@ -39,7 +40,7 @@ func jetStreamOf(t testing.TB, s *testkit.Server) jetstream.JetStream {
 
 func migration(from, to *testkit.Server) *migrate.Options {
 	return &migrate.Options{
-		From: migrate.Login{URLs: from.ClientURL()}, To: migrate.Login{URLs: to.ClientURL()},
+		From: remote.Login{URLs: from.ClientURL()}, To: remote.Login{URLs: to.ClientURL()},
 		Planned: func([]*migrate.Stream) bool { return true }, Progress: func(*migrate.Stream, uint64, uint64) {},
 		Equal: func(context.Context) bool { return true }, Moved: func(*migrate.Stream) {},
 	}

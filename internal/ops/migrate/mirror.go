@@ -48,9 +48,7 @@ func (s *Stream) mirrored() bool {
 // mirrorAll creates the mirrors one after the other, so that the old side sends one stream at a time. Each mirror then
 // keeps up with new messages.
 func (m *migration) mirrorAll(ctx context.Context) error {
-	if err := m.relay(); err != nil {
-		return err
-	}
+	m.relay()
 	for _, s := range m.streams {
 		if !s.Mirrors {
 			continue
@@ -167,7 +165,7 @@ func (m *migration) passLast(ctx context.Context, s *Stream, old *jsapi.StreamSt
 	if err := m.receive(ctx, s, old.Msgs, ack.Seq); err != nil {
 		return err
 	}
-	for _, side := range []*Client{m.from, m.to} {
+	for _, side := range []*account{m.from, m.to} {
 		if _, err := call[jsapi.PurgeResponse](ctx, side, "STREAM.PURGE."+s.Name, &jsapi.PurgeRequest{Filter: subject}); err != nil {
 			return err
 		}

@@ -2,7 +2,6 @@ package migrate
 
 import (
 	"encoding/json"
-	"errors"
 	"strings"
 
 	"dunlin/internal/proto/jsapi"
@@ -22,32 +21,32 @@ const (
 )
 
 // relay connects the two sides.
-func (m *migration) relay() error {
-	m.from.flushes(m.to)
-	m.to.flushes(m.from)
-	_, a := m.to.Subscribe(relayAPI+".>", m.relayRequest)
-	_, b := m.from.Subscribe(relayAnswer+">", func(msg *Msg) {
-		m.to.forward(strings.TrimPrefix(msg.Subject, relayAnswer), msg.Reply, msg)
+func (m *migration) relay() {
+	from, to := m.from.tap, m.to.tap
+	from.peer.Store(to)
+	to.peer.Store(from)
+	to.subscribe(relayAPI+".>", m.relayRequest)
+	from.subscribe(relayAnswer+">", func(msg *rawMsg) {
+		to.forward(strings.TrimPrefix(msg.subject, relayAnswer), msg.reply, msg)
 	})
-	_, c := m.to.Subscribe(flowSubjects, func(msg *Msg) { m.from.forward(msg.Subject, msg.Reply, msg) })
-	return errors.Join(a, b, c)
+	to.subscribe(flowSubjects, func(msg *rawMsg) { from.forward(msg.subject, msg.reply, msg) })
 }
 
 // relayRequest forwards a request for a consumer, and subscribes to the messages that it will deliver.
-func (m *migration) relayRequest(msg *Msg) {
+func (m *migration) relayRequest(msg *rawMsg) {
 	var q jsapi.CreateConsumerRequest
-	if err := json.Unmarshal(msg.Body, &q); err == nil && q.Config.DeliverSubject != "" {
+	if err := json.Unmarshal(msg.content[msg.headerSize:], &q); err == nil && q.Config.DeliverSubject != "" {
 		if stop := m.relays[q.Stream]; stop != nil {
 			stop()
 		}
 		to := q.Config.DeliverSubject
-		m.relays[q.Stream], _ = m.from.Subscribe(to, func(msg *Msg) { // an error ends the connection, too
-			reply := msg.Reply
+		m.relays[q.Stream] = m.from.tap.subscribe(to, func(msg *rawMsg) {
+			reply := msg.reply
 			if strings.HasPrefix(reply, "$JS.ACK.") {
-				reply = jsapi.RelayReply + msg.Subject + "." + reply
+				reply = jsapi.RelayReply + msg.subject + "." + reply
 			}
-			m.to.forward(to, reply, msg)
+			m.to.tap.forward(to, reply, msg)
 		})
 	}
-	m.from.forward(jsapi.Prefix("")+strings.TrimPrefix(msg.Subject, relayAPI+"."), relayAnswer+msg.Reply, msg)
+	m.from.tap.forward(jsapi.Prefix("")+strings.TrimPrefix(msg.subject, relayAPI+"."), relayAnswer+msg.reply, msg)
 }
