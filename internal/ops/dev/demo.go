@@ -2,7 +2,6 @@ package dev
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"strings"
 	"sync/atomic"
@@ -16,7 +15,7 @@ const (
 	payloadBytes = 64
 	// tick is how often a publisher with a fixed rate sends.
 	tick = 10 * time.Millisecond
-	// burst is how many messages are written at once.
+	// burst is how many messages a publisher without a rate sends before it checks whether to stop.
 	burst = 256
 	// interval is how often the live line is updated.
 	interval = time.Second
@@ -58,7 +57,7 @@ func StartDemo(group *task.Group, screen *Screen, nodes []Target, rate, replicas
 		}
 		if err != nil {
 			for _, n := range d.nodes {
-				err = errors.Join(err, n.close())
+				n.close()
 			}
 			return fmt.Errorf("demo on %s: %w", target.Name, err)
 		}
@@ -66,16 +65,11 @@ func StartDemo(group *task.Group, screen *Screen, nodes []Target, rate, replicas
 	for _, n := range d.nodes {
 		group.Go("end of demo", func(ctx context.Context) {
 			<-ctx.Done()
-			if err := n.close(); err != nil {
-				d.say("error closing the connections to %s: %v", n.Name, err)
-			}
+			n.close()
 		})
-		group.Go("subscriber", func(ctx context.Context) { d.ended(ctx, "subscriber", n, n.subscriber.receive()) })
+		group.Go("subscriber", func(ctx context.Context) { d.ended(ctx, "subscriber", n, n.subscriber.Wait()) })
 		group.Go("publisher", func(ctx context.Context) { d.ended(ctx, "publisher", n, d.publish(ctx, n)) })
-		// A publisher only receives PINGs.
-		group.Go("publisher's reader", func(ctx context.Context) { d.ended(ctx, "publisher", n, n.publisher.receive()) })
 		if s := n.storer; s != nil {
-			group.Go("acknowledgements", func(ctx context.Context) { d.ended(ctx, "publisher to a stream", n, s.receive()) })
 			group.Go("publisher to a stream", func(ctx context.Context) { d.ended(ctx, "publisher to a stream", n, s.publish(ctx, d.rate)) })
 		}
 	}
@@ -87,24 +81,23 @@ func (n *demoNode) connect() (err error) {
 	if n.subscriber, err = dial(n.Address, "demo subscriber on "+n.Name); err != nil {
 		return err
 	}
-	if err := n.subscriber.send([]byte("SUB demo.> 1\r\n")); err != nil {
+	if err := n.subscriber.count("demo.>"); err != nil {
 		return err
 	}
 	n.publisher, err = dial(n.Address, "demo publisher on "+n.Name)
 	return err
 }
 
-func (n *demoNode) close() (err error) {
+func (n *demoNode) close() {
 	all := []*client{n.publisher, n.subscriber}
 	if n.storer != nil {
 		all = append(all, n.storer.client)
 	}
 	for _, c := range all {
 		if c != nil {
-			err = errors.Join(err, c.conn.Close())
+			c.Close()
 		}
 	}
-	return err
 }
 
 func (d *Demo) say(format string, args ...any) {
@@ -119,20 +112,11 @@ func (d *Demo) ended(ctx context.Context, part string, n *demoNode, err error) {
 	}
 }
 
-// publish sends batches of whole messages, so that one write contains many.
+// publish sends the messages of a node until ctx is done.
 func (d *Demo) publish(ctx context.Context, n *demoNode) error {
-	one := message("demo."+n.Name, payloadBytes)
-	many := []byte(strings.Repeat(string(one), burst))
 	send := func(count int) error {
-		for count > 0 {
-			part := min(count, burst)
-			if err := n.publisher.send(many[:part*len(one)]); err != nil {
-				return err
-			}
-			n.sent.Add(uint64(part))
-			count -= part
-		}
-		return nil
+		n.sent.Add(uint64(count))
+		return n.publisher.send("demo."+n.Name, "", count)
 	}
 	if d.rate <= 0 {
 		for ctx.Err() == nil {

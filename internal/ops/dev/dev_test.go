@@ -10,7 +10,6 @@ import (
 	"net"
 	"strings"
 	"testing"
-	"testing/iotest"
 	"time"
 
 	"go.uber.org/goleak"
@@ -136,51 +135,6 @@ func TestTable(t *testing.T) {
 	}
 }
 
-func TestReadOp(t *testing.T) {
-	for input, want := range map[string]string{
-		"INFO {}\r\n": "other", "+OK\r\n": "other", "ping\r\n": "ping", "PONG\n": "pong",
-		"MSG a 1 5\r\nhello\r\n": "msg", "MSG a 1 r 0\r\n\r\n": "msg", "HMSG a 1 12 17\r\nNATS/1.0\r\n\r\nhello\r\n": "msg",
-		"MSG a 1 5\r\nhellooo\r\n": "longer than it says", "MSG a 1 -5\r\n": "message of", "MSG\r\n": "message of",
-		"MSG a 1 99999999999999999999\r\n": "message of", "MSG a 1 1048577\r\n": "message of",
-		"-ERR 'Slow Consumer'\r\n": "'Slow Consumer'", "HTTP/1.1 400 Bad Request\r\n": "does not know", "\r\n": "does not know",
-		"INFO": "EOF", "": "EOF", "MSG a 1 5\r\nhel": "EOF", "INFO " + strings.Repeat("x", lineMax) + "\r\n": "line of more than",
-	} {
-		kind, err := readOp(bufio.NewReaderSize(strings.NewReader(input), lineMax))
-		got := map[op]string{opOther: "other", opMsg: "msg", opPing: "ping", opPong: "pong"}[kind]
-		if err != nil {
-			got = "error: " + err.Error()
-		}
-		if !strings.Contains(got, want) || (err == nil) != (got == want) {
-			t.Errorf("%.40q: %s, want %s", input, got, want)
-		}
-	}
-}
-
-// FuzzReadOp: whatever a server sends, and however it is split, the operations are the same and nothing panics.
-func FuzzReadOp(f *testing.F) {
-	f.Add([]byte("INFO {}\r\nPING\r\nMSG a 1 5\r\nhello\r\nHMSG a 1 q 2 3\r\nabc\r\n-ERR 'x'\r\n"))
-	f.Add([]byte("MSG a 1 -1\r\n"))
-	f.Fuzz(func(t *testing.T, data []byte) {
-		all := func(r io.Reader) (ops []op, text string) {
-			buf := bufio.NewReaderSize(r, lineMax)
-			for {
-				op, err := readOp(buf)
-				if err != nil {
-					return ops, err.Error()
-				}
-				if ops = append(ops, op); len(ops) > len(data) {
-					t.Fatal("more operations than bytes")
-				}
-			}
-		}
-		whole, wholeErr := all(bytes.NewReader(data))
-		single, singleErr := all(iotest.OneByteReader(bytes.NewReader(data)))
-		if fmt.Sprint(whole) != fmt.Sprint(single) || wholeErr != singleErr {
-			t.Errorf("in one piece %v, %s; byte by byte %v, %s", whole, wholeErr, single, singleErr)
-		}
-	})
-}
-
 // echo is a server that sends every published message to its subscriber.
 type echo struct{ net.Listener }
 
@@ -250,7 +204,7 @@ func newEcho(t *testing.T, greeting string) *echo {
 }
 
 func TestDemoAgainstAServerThatEchoes(t *testing.T) {
-	e := newEcho(t, "INFO {}\r\n")
+	e := newEcho(t, "INFO {\"max_payload\":1000}\r\n")
 	group := task.NewGroup("demo")
 	defer group.Close()
 	shown := make(chan string, 100)
@@ -285,8 +239,8 @@ func (l lines) Write(b []byte) (int, error) {
 
 func TestDemoWithoutAServer(t *testing.T) {
 	for greeting, want := range map[string]string{
-		"HTTP/1.1 400 Bad Request\r\n":                  "does not know",
-		"PING\r\n":                                      "not a NATS server",
+		"HTTP/1.1 400 Bad Request\r\n":                  "does not answer like a NATS server",
+		"PING\r\n":                                      "does not answer like a NATS server",
 		"-ERR 'maximum connections exceeded'\r\n":       "maximum connections exceeded",
 		"INFO {}\r\n-ERR 'Authorization Violation'\r\n": "Authorization Violation",
 	} {
@@ -317,7 +271,7 @@ func TestDemoWithoutAServer(t *testing.T) {
 }
 
 func TestDemoSaysWhenANodeHasGone(t *testing.T) {
-	e := newEcho(t, "INFO {}\r\n")
+	e := newEcho(t, "INFO {\"max_payload\":1000}\r\n")
 	group := task.NewGroup("demo")
 	defer group.Close()
 	shown := make(chan string, 100)

@@ -2,8 +2,7 @@
 // on one machine.
 //
 // Owns: the choice of ports for the nodes, the screen shared by log lines, a live table and the user's input, the table
-// of addresses, and the demo: publishers and subscribers on all nodes, with figures about their traffic. The demo has
-// its own small NATS client (the official one is only for tests and dunlin bench).
+// of addresses, and the demo: publishers and subscribers on all nodes, with figures about their traffic.
 //
 // Does not own: the servers, their configuration and their logs (cmd/dunlin, which combines them with this package),
 // signals.
@@ -11,6 +10,5 @@
 // Concurrency: any goroutine may write to a Screen. A Demo runs in the task.Group that it is given, and has ended when
 // that is closed. Everything else belongs to its caller.
 //
-// Invariants: input from a server is limited by lineMax and payloadMax, and never makes the client panic. Lines are
-// written to the screen in one piece, whatever the live line does.
+// Invariants: lines are written to the screen in one piece, whatever the live line does.
 package dev

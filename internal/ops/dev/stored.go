@@ -3,7 +3,6 @@ package dev
 import (
 	"context"
 	"fmt"
-	"strings"
 	"time"
 )
 
@@ -31,20 +30,18 @@ func newStorer(on Target, replicas int) (*storer, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &storer{c, replicas}, c.send([]byte("SUB " + demoAcks + " 1\r\n"))
+	return &storer{c, replicas}, c.count(demoAcks)
 }
 
 // create asks the server to create the stream, unless it exists. The answer is ignored, because the first messages show
 // whether it worked.
 func (s *storer) create() error {
 	config := fmt.Sprintf(`{"name":%q,"subjects":[%q],"num_replicas":%d,"max_msgs":100000}`, demoStream, demoStored, s.replicas)
-	return s.send(fmt.Appendf(nil, "PUB $JS.API.STREAM.CREATE.%s _INBOX.demo.created %d\r\n%s\r\n", demoStream, len(config), config))
+	return s.Send("$JS.API.STREAM.CREATE."+demoStream, "_INBOX.demo.created", []byte(config))
 }
 
 // publish sends rate messages a second or, if rate is 0, as many as are acknowledged.
 func (s *storer) publish(ctx context.Context, rate int) error {
-	one := message(demoStored+" "+demoAcks, payloadBytes)
-	many := []byte(strings.Repeat(string(one), waitingMax))
 	ticks := time.NewTicker(tick)
 	defer ticks.Stop()
 	var acked, waiting, due int
@@ -71,7 +68,7 @@ func (s *storer) publish(ctx context.Context, rate int) error {
 		if rate > 0 {
 			due = min(due, max(1, rate*int(tick)/int(time.Second)))
 		}
-		if err := s.send(many[:due*len(one)]); err != nil {
+		if err := s.send(demoStored, demoAcks, due); err != nil {
 			return err
 		}
 		waiting += due
