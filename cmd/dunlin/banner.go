@@ -1,15 +1,14 @@
 package main
 
 import (
-	"bytes"
 	"fmt"
 	"io"
 	"log/slog"
-	"os"
 	"runtime"
 
 	"dunlin/internal/base/version"
 	"dunlin/internal/ops/config"
+	"dunlin/internal/ops/dev"
 	"dunlin/internal/ops/output"
 )
 
@@ -41,21 +40,6 @@ func printFirstSteps(w io.Writer, url string, i output.Ink) error {
 %s
 Ctrl-C stops the server; dunlin -h shows what else it can do.
 
-`, i.Heading("It runs."), i.Value(url), firstSteps(url, i))
+`, i.Heading("It runs."), i.Value(url), dev.FirstSteps(url, i))
 	return err
-}
-
-// firstSteps returns two commands that send a message through the server at url: the examples when run from a checkout,
-// otherwise the nats command.
-func firstSteps(url string, i output.Ink) string {
-	title, subscribe, publish := "With the nats command, one line each in two other terminals:",
-		"nats -s "+url+" subscribe hello", "nats -s "+url+` publish hello "Hello NATS"`
-	if module, err := os.ReadFile("go.mod"); err == nil && bytes.HasPrefix(module, []byte("module dunlin\n")) {
-		at := " " + url
-		if url == "nats://127.0.0.1:4222" { // where the examples look for it
-			at = ""
-		}
-		title, subscribe, publish = "A first try, one line each in two other terminals:", "go run ./examples/subscriber"+at, "go run ./examples/publisher"+at
-	}
-	return fmt.Sprintf("%s\n\n    %s\n    %s\n", title, i.Flag(subscribe), i.Flag(publish))
 }

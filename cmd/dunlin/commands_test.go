@@ -12,6 +12,7 @@ import (
 	"dunlin/internal/engine/jetstream"
 	"dunlin/internal/ops/bench"
 	"dunlin/internal/ops/dashboard"
+	"dunlin/internal/ops/dev"
 	"dunlin/internal/proto/sysapi"
 )
 
@@ -71,7 +72,7 @@ func TestFlagsBehindWords(t *testing.T) {
 // TestFieldsOfJSON: the help of each command explains exactly the fields that it prints with --json.
 func TestFieldsOfJSON(t *testing.T) {
 	printed := map[string]any{
-		"dev": devReport{}, "top": topView{}, "bench": bench.Report{}, "audit": dashboard.Report{}, "drain": drainReport{},
+		"dev": dev.Report{}, "top": topView{}, "bench": bench.Report{}, "audit": dashboard.Report{}, "drain": drainReport{},
 		"mqtt": []sysapi.MQTTSession{}, "migrate": migrateReport{}, "check-store": jetstream.Checked{},
 	}
 	for _, c := range commands() {

@@ -5,31 +5,16 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"log/slog"
 	"os"
 	"os/signal"
 	"path/filepath"
 	"syscall"
 
-	"dunlin/internal/base/task"
 	"dunlin/internal/ops/config"
 	"dunlin/internal/ops/dev"
-	"dunlin/internal/ops/logging"
-	"dunlin/internal/ops/output"
+	"dunlin/server"
 )
-
-// devNodesMax keeps a typing mistake from overloading the machine: every node connects to every other.
-const devNodesMax = 16
-
-// devFlags is the command line after "dunlin dev".
-type devFlags struct {
-	clusters, nodes, rate, port int
-	host                        string
-	store                       string // folder for the streams, "" for none
-	demo                        bool
-	leaf                        bool // a hub and a leaf node instead of a cluster
-	logs, debug, trace          bool
-	json                        bool
-}
 
 var devCommand = subcommand{
 	name:  "dev",
@@ -70,60 +55,60 @@ you added come back with add. Several clusters, and leaf nodes, have no streams 
 	run: runDev,
 }
 
-func parseDevFlags(args []string) (*devFlags, error) {
-	f := new(devFlags)
+func parseDevFlags(args []string) (*dev.Options, error) {
+	f := &dev.Options{Args: args, StartServer: startServer}
 	set := newFlags()
-	set.IntVar(&f.nodes, "nodes", 3, "")
-	set.IntVar(&f.clusters, "clusters", 1, "")
-	set.IntVar(&f.rate, "rate", 1000, "")
-	set.BoolVar(&f.demo, "demo", false, "")
-	set.BoolVar(&f.leaf, "leaf", false, "")
-	set.BoolVar(&f.logs, "logs", false, "")
-	set.BoolVar(&f.json, "json", false, "")
+	set.IntVar(&f.Nodes, "nodes", 3, "")
+	set.IntVar(&f.Clusters, "clusters", 1, "")
+	set.IntVar(&f.Rate, "rate", 1000, "")
+	set.BoolVar(&f.Demo, "demo", false, "")
+	set.BoolVar(&f.Leaf, "leaf", false, "")
+	set.BoolVar(&f.Logs, "logs", false, "")
+	set.BoolVar(&f.JSON, "json", false, "")
 	for _, name := range []string{"p", "port"} {
-		set.IntVar(&f.port, name, dev.FirstClient, "")
+		set.IntVar(&f.Port, name, dev.FirstClient, "")
 	}
 	for _, name := range []string{"a", "addr"} {
-		set.StringVar(&f.host, name, "127.0.0.1", "")
+		set.StringVar(&f.Host, name, "127.0.0.1", "")
 	}
 	for _, name := range []string{"sd", "store_dir"} {
-		set.StringVar(&f.store, name, "", "")
+		set.StringVar(&f.Store, name, "", "")
 	}
 	for _, name := range []string{"D", "debug"} {
-		set.BoolVar(&f.debug, name, false, "")
+		set.BoolVar(&f.Debug, name, false, "")
 	}
 	for _, name := range []string{"V", "trace"} {
-		set.BoolVar(&f.trace, name, false, "")
+		set.BoolVar(&f.Trace, name, false, "")
 	}
 	if err := parseFlags(set, "dev", args); err != nil {
 		return nil, err
 	}
 	chosen := map[string]bool{}
 	set.Visit(func(one *flag.Flag) { chosen[one.Name] = true })
-	f.demo = f.demo || (f.clusters > 1 || f.leaf) && !chosen["demo"]
-	if f.leaf && (chosen["nodes"] || chosen["clusters"] || f.store != "") {
+	f.Demo = f.Demo || (f.Clusters > 1 || f.Leaf) && !chosen["demo"]
+	if f.Leaf && (chosen["nodes"] || chosen["clusters"] || f.Store != "") {
 		return nil, errors.New("--leaf starts one hub and one leaf node without streams; leave out --nodes, --clusters and --store_dir")
 	}
-	if f.leaf {
-		f.nodes = 2
+	if f.Leaf {
+		f.Nodes = 2
 	}
 	switch {
 	case set.NArg() > 0:
 		return nil, fmt.Errorf("unexpected word %q after dunlin dev; dunlin dev --help lists the flags", set.Arg(0))
-	case f.nodes < 1 || f.nodes > devNodesMax:
-		return nil, fmt.Errorf("--nodes is %d; expected 1 to %d", f.nodes, devNodesMax)
-	case f.clusters < 1 || f.clusters*f.nodes > devNodesMax:
-		return nil, fmt.Errorf("--clusters is %d with %d nodes each; expected 1 cluster or more, and at most %d nodes in all", f.clusters, f.nodes, devNodesMax)
-	case f.store != "" && f.clusters > 1:
+	case f.Nodes < 1 || f.Nodes > dev.NodesMax:
+		return nil, fmt.Errorf("--nodes is %d; expected 1 to %d", f.Nodes, dev.NodesMax)
+	case f.Clusters < 1 || f.Clusters*f.Nodes > dev.NodesMax:
+		return nil, fmt.Errorf("--clusters is %d with %d nodes each; expected 1 cluster or more, and at most %d nodes in all", f.Clusters, f.Nodes, dev.NodesMax)
+	case f.Store != "" && f.Clusters > 1:
 		return nil, errors.New("--store_dir is for streams, which several clusters do not have yet; leave out --clusters")
-	case f.rate < 0:
-		return nil, fmt.Errorf("--rate is %d; expected 0, for as many as possible, or more", f.rate)
-	case f.port < -1 || f.port > 65535:
-		return nil, fmt.Errorf("--port is %d; expected 1 to 65535, or -1 for any free port", f.port)
+	case f.Rate < 0:
+		return nil, fmt.Errorf("--rate is %d; expected 0, for as many as possible, or more", f.Rate)
+	case f.Port < -1 || f.Port > 65535:
+		return nil, fmt.Errorf("--port is %d; expected 1 to 65535, or -1 for any free port", f.Port)
 	}
 	var err error
-	if f.clusters == 1 && !f.leaf {
-		f.store, err = devStore(f.store, f.nodes)
+	if f.Clusters == 1 && !f.Leaf {
+		f.Store, err = devStore(f.Store, f.Nodes)
 	}
 	return f, err
 }
@@ -137,33 +122,28 @@ func runDev(args []string, stdin, stdout, stderr *os.File) error {
 	interrupted, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
 	context.AfterFunc(interrupted, stop) // a second Ctrl-C ends the program at once
-	if !f.json && logging.IsTerminal(stdin) && logging.IsTerminal(stdout) {
-		return runDevLive(interrupted, stop, f, args, stdin, stdout)
+	return dev.Run(interrupted, stop, f, stdin, stdout, stderr)
+}
+
+// runDevProcess runs one node for another dunlin dev. The first argument says which; the flags of dunlin dev follow.
+func runDevProcess(args []string, stdin, stdout, stderr *os.File) error {
+	signal.Ignore(syscall.SIGINT) // Ctrl-C is for the parent
+	if len(args) == 0 {
+		return errors.New("dunlin dev starts this command")
 	}
-	shown := stdout
-	if f.json {
-		shown = stderr
-	}
-	c := newDevCluster(f, output.InkFor(shown), dev.NewScreen(shown, logging.IsTerminal(shown)))
-	demo := task.NewGroup("demo")
-	defer c.shutdown()
-	defer demo.Close()
-	if err := c.start(); err != nil {
-		return err
-	}
-	if f.json {
-		err = output.WriteJSON(stdout, c.report())
-		if err == nil && f.demo {
-			err = c.startDemo(demo, nil)
-		}
-	} else {
-		err = c.show(demo)
-	}
+	f, err := parseDevFlags(args[1:])
 	if err != nil {
 		return err
 	}
-	<-interrupted.Done()
-	return nil
+	return dev.RunNode(f, args[0], stdin, stdout, stderr)
+}
+
+func startServer(o *config.Options, log *slog.Logger) (dev.Server, error) {
+	s, err := server.New(o, server.WithLogger(log))
+	if err != nil {
+		return nil, err
+	}
+	return s, s.Start()
 }
 
 // devStore is where the nodes keep their streams. It is not the default folder, since a server may be running on the

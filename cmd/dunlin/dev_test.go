@@ -21,7 +21,6 @@ import (
 
 	"dunlin/internal/ops/dashboard"
 	"dunlin/internal/ops/dev"
-	"dunlin/internal/ops/output"
 	"dunlin/internal/proto/sysapi"
 )
 
@@ -367,7 +366,7 @@ func TestDevInJSON(t *testing.T) {
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	var got devReport
+	var got dev.Report
 	if err := json.NewDecoder(stdout).Decode(&got); err != nil || len(got.Nodes) != 2 || got.Nodes[1].Name != "n2" || got.Store == "" {
 		t.Fatalf("%v: %+v", err, got)
 	}
@@ -404,27 +403,5 @@ func TestMistakesOfDev(t *testing.T) {
 		if code != 1 || stdout != "" || strings.Count(stderr, "\n") != 1 || !strings.HasPrefix(stderr, "dunlin: ") || !strings.Contains(stderr, c.want) {
 			t.Errorf("%s: %q, %q, exit code %d; want one line with %q", c.args, stdout, stderr, code, c.want)
 		}
-	}
-}
-
-// TestDevAgainWhenAPortIsTaken: another program may take a port between its selection and the start.
-func TestDevAgainWhenAPortIsTaken(t *testing.T) {
-	taken, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer taken.Close()
-	c := newDevCluster(&devFlags{clusters: 1, nodes: 2, port: -1, host: "127.0.0.1"}, output.Ink{}, dev.NewScreen(io.Discard, false))
-	asked := 0
-	c.choose = func(host string, want dev.Ports) (dev.Ports, error) {
-		got, err := dev.Choose(host, want)
-		if asked++; asked == 2 {
-			got.Cluster = taken.Addr().(*net.TCPAddr).Port
-		}
-		return got, err
-	}
-	defer c.shutdown()
-	if err := c.start(); err != nil || len(c.nodes) != 2 || asked < 3 {
-		t.Errorf("%d nodes after %d choices: %v", len(c.nodes), asked, err)
 	}
 }

@@ -15,6 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"dunlin/internal/ops/dev"
 	"dunlin/internal/testkit"
 )
 
@@ -44,7 +45,7 @@ func newNode(t *testing.T, parent int, before []int) (node int) {
 	testkit.Eventually(t, "a new node", func() bool {
 		for _, node = range childrenOf(t, parent) {
 			args, _ := os.ReadFile("/proc/" + strconv.Itoa(node) + "/cmdline") // the process may have ended
-			if !slices.Contains(before, node) && strings.Contains(string(args), devProcessWord) {
+			if !slices.Contains(before, node) && strings.Contains(string(args), dev.NodeCommand) {
 				return true
 			}
 		}

@@ -19,6 +19,7 @@ import (
 
 	"dunlin/internal/base/version"
 	"dunlin/internal/ops/config"
+	"dunlin/internal/ops/dev"
 	"dunlin/internal/ops/process"
 )
 
@@ -45,7 +46,7 @@ func dispatch(args []string, stdout, stderr *os.File) error {
 			}
 		}
 	}
-	if len(args) > 0 && args[0] == devProcessWord {
+	if len(args) > 0 && args[0] == dev.NodeCommand {
 		return runDevProcess(args[1:], os.Stdin, stdout, stderr)
 	}
 	flags, err := config.ParseFlags(args)

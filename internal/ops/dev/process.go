@@ -1,4 +1,4 @@
-package main
+package dev
 
 import (
 	"bytes"
@@ -9,18 +9,15 @@ import (
 	"io"
 	"os"
 	"os/exec"
-	"os/signal"
-	"syscall"
 	"time"
 
 	"dunlin/internal/base/task"
-	"dunlin/internal/ops/dev"
 	"dunlin/internal/ops/output"
 	"dunlin/internal/ops/process"
 )
 
-// devProcessWord is the command that dunlin dev uses to start a node in its own process. Users do not need it.
-const devProcessWord = "dev-node"
+// NodeCommand is the command that dunlin dev uses to start a node in its own process. Users do not need it.
+const NodeCommand = "dev-node"
 
 // devEndWait is how long a node may take to stop before it is killed.
 const devEndWait = 20 * time.Second
@@ -28,34 +25,26 @@ const devEndWait = 20 * time.Second
 // devSpec is what a node needs to know besides the flags of dunlin dev.
 type devSpec struct {
 	Node   int
-	Ports  []dev.Ports // of all nodes
+	Ports  []Ports // of all nodes
 	Colour bool
 }
 
 // devReady is what a node prints once it is ready.
 type devReady struct{ ClientURL, WebSocketURL string }
 
-// runDevProcess is one node. It ends when its standard input closes, and so never outlives the process that started it.
-func runDevProcess(args []string, stdin, stdout, stderr *os.File) error {
-	signal.Ignore(syscall.SIGINT) // Ctrl-C is for the parent
-	if len(args) == 0 {
-		return errors.New("dunlin dev starts this command")
-	}
+// RunNode is one node. It ends when its standard input closes, and so never outlives the process that started it.
+func RunNode(f *Options, specJSON string, stdin, stdout, stderr *os.File) error {
 	var spec devSpec
-	if err := json.Unmarshal([]byte(args[0]), &spec); err != nil {
+	if err := json.Unmarshal([]byte(specJSON), &spec); err != nil {
 		return err
 	}
-	f, err := parseDevFlags(args[1:])
-	if err != nil {
-		return err
-	}
-	c := newDevCluster(f, output.Ink{On: spec.Colour}, dev.NewScreen(stderr, false))
+	c := newDevCluster(f, output.Ink{On: spec.Colour}, NewScreen(stderr, false))
 	c.ports = spec.Ports
 	node, err := c.run(spec.Node)
 	if err != nil {
 		return fmt.Errorf("%s: %w", c.name(spec.Node), err)
 	}
-	c.nodes = []devServer{node}
+	c.nodes = []Server{node}
 	defer c.shutdown()
 	if err := json.NewEncoder(stdout).Encode(devReady{node.ClientURL(), node.WebSocketURL()}); err != nil {
 		return err
@@ -75,8 +64,8 @@ type devProcess struct {
 func (p *devProcess) ClientURL() string    { return p.ready.ClientURL }
 func (p *devProcess) WebSocketURL() string { return p.ready.WebSocketURL }
 
-// startProcess starts a node; args are the arguments of dunlin dev.
-func (c *devCluster) startProcess(node int, args []string) (*devProcess, error) {
+// startProcess starts a node.
+func (c *devCluster) startProcess(node int) (*devProcess, error) {
 	spec, err := json.Marshal(devSpec{Node: node, Ports: c.ports, Colour: c.ink.On})
 	if err != nil {
 		return nil, err
@@ -85,8 +74,8 @@ func (c *devCluster) startProcess(node int, args []string) (*devProcess, error) 
 	if err != nil {
 		return nil, err
 	}
-	p := &devProcess{cmd: exec.Command(self, append([]string{devProcessWord, string(spec)}, args...)...), ended: make(chan struct{})}
-	p.cmd.Args[0], p.cmd.Stderr = program, &wholeLines{to: c.screen}
+	p := &devProcess{cmd: exec.Command(self, append([]string{NodeCommand, string(spec)}, c.flags.Args...)...), ended: make(chan struct{})}
+	p.cmd.Args[0], p.cmd.Stderr = "dunlin", &wholeLines{to: c.screen}
 	if p.stdin, err = p.cmd.StdinPipe(); err != nil {
 		return nil, err
 	}
@@ -98,7 +87,7 @@ func (c *devCluster) startProcess(node int, args []string) (*devProcess, error) 
 		return nil, err
 	}
 	failed := json.NewDecoder(stdout).Decode(&p.ready)
-	task.NewGroup(program).Go("node", func(context.Context) {
+	task.NewGroup("node").Go("node", func(context.Context) {
 		_ = p.cmd.Wait() // its log says why it ended
 		close(p.ended)
 	})

@@ -1,4 +1,4 @@
-package main
+package dev
 
 import (
 	"cmp"
@@ -17,7 +17,6 @@ import (
 
 	"dunlin/internal/base/figure"
 	"dunlin/internal/base/task"
-	"dunlin/internal/ops/dev"
 	"dunlin/internal/ops/logging"
 	"dunlin/internal/ops/output"
 	"dunlin/internal/ops/process"
@@ -42,7 +41,7 @@ type devLive struct {
 type devRow struct {
 	name, address, state string
 	monitor              *remote.Monitor
-	counts               topCounts // the latest; empty before the first answer
+	counts               sysapi.Varz // the latest; empty before the first answer
 	led                  int
 	in, out              float64 // messages per second
 	silent               bool
@@ -69,10 +68,10 @@ var devActions = []struct {
 
 // runDevLive runs the cluster of dunlin dev, with each node in its own process, until the user ends it. stop cancels
 // ctx and makes the next Ctrl-C end the program at once.
-func runDevLive(ctx context.Context, stop func(), f *devFlags, args []string, stdin, stdout *os.File) error {
-	c := newDevCluster(f, output.InkFor(stdout), dev.NewScreen(stdout, true))
+func runDevLive(ctx context.Context, stop func(), f *Options, stdin, stdout *os.File) error {
+	c := newDevCluster(f, output.InkFor(stdout), NewScreen(stdout, true))
 	l := &devLive{devCluster: c, stdout: stdout}
-	c.launch = func(node int) (devServer, error) { return c.startProcess(node, args) }
+	c.launch = func(node int) (Server, error) { return c.startProcess(node) }
 	defer c.shutdown()
 	defer stop()
 	if err := c.start(); err != nil {
@@ -154,7 +153,7 @@ func (l *devLive) obey(line string, demo **task.Group) (quit bool) {
 			l.report(a.name, fmt.Errorf("name one server, such as %s %s", a.name, l.name(0)))
 			return false
 		}
-		renew := l.flags.demo && a.name != "freeze" && a.name != "continue" // its clients do not reconnect by themselves
+		renew := l.flags.Demo && a.name != "freeze" && a.name != "continue" // its clients do not reconnect by themselves
 		if renew {
 			(*demo).Close()
 		}
@@ -201,7 +200,7 @@ func (l *devLive) state(i int) string {
 // set changes the state of a node and shows it.
 func (l *devLive) set(i int, state string) {
 	l.mu.Lock()
-	l.rows[i].state, l.rows[i].counts, l.rows[i].in, l.rows[i].out = state, topCounts{}, 0, 0
+	l.rows[i].state, l.rows[i].counts, l.rows[i].in, l.rows[i].out = state, sysapi.Varz{}, 0, 0
 	l.mu.Unlock()
 	l.draw()
 }
@@ -270,12 +269,12 @@ func (l *devLive) restart(i int) error {
 
 // grow adds a node. The nodes of the next start must be a majority, or streams would wait for the others.
 func (l *devLive) grow() error {
-	most := min(2*l.flags.nodes-1, devNodesMax)
+	most := min(2*l.flags.Nodes-1, NodesMax)
 	switch i := len(l.nodes); {
-	case l.flags.clusters > 1 || l.flags.leaf || l.flags.nodes == 1:
+	case l.flags.Clusters > 1 || l.flags.Leaf || l.flags.Nodes == 1:
 		return errors.New("only a cluster of two or more servers can get another one: dunlin dev --nodes 3")
 	case i >= most:
-		return fmt.Errorf("a cluster that has started with %d servers can get up to %d; start with more --nodes", l.flags.nodes, most)
+		return fmt.Errorf("a cluster that has started with %d servers can get up to %d; start with more --nodes", l.flags.Nodes, most)
 	default:
 		if err := l.startNode(i, l.wanted(i)); err != nil {
 			return err
@@ -313,18 +312,18 @@ func (l *devLive) look(ctx context.Context) {
 			continue
 		}
 		asked.Go("node", func(context.Context) {
-			var now topCounts
+			var now sysapi.Varz
 			var streams sysapi.Jsz
-			err := r.monitor.Get(ctx, "dev", "varz", nil, &now.Varz)
-			if err == nil && l.flags.store != "" {
+			err := r.monitor.Get(ctx, "dev", "varz", nil, &now)
+			if err == nil && l.flags.Store != "" {
 				err = r.monitor.Get(ctx, "dev", "jsz", url.Values{"raft": {"true"}}, &streams)
 			}
 			if r.silent = err != nil; r.silent {
 				return
 			}
-			if before := r.counts.Varz; !before.Now.IsZero() {
-				each := remote.Rates(now.Varz.Now.Sub(before.Now))
-				r.in, r.out = each(now.Varz.InMsgs, before.InMsgs), each(now.Varz.OutMsgs, before.OutMsgs)
+			if before := r.counts; !before.Now.IsZero() {
+				each := remote.Rates(now.Now.Sub(before.Now))
+				r.in, r.out = each(now.InClientMsgs, before.InClientMsgs), each(now.OutClientMsgs, before.OutClientMsgs)
 			}
 			r.counts, r.led = now, streams.StreamsLeader
 		})
@@ -353,14 +352,14 @@ func (l *devLive) draw() {
 		if r.state == devRuns && r.silent {
 			row[1] = "no answer"
 		} else if r.state == devRuns {
-			row[2], row[3], row[4] = fmt.Sprint(r.counts.Varz.Connections), figure.Short(r.in), figure.Short(r.out)
-			if l.flags.store != "" {
+			row[2], row[3], row[4] = fmt.Sprint(r.counts.Connections), figure.Short(r.in), figure.Short(r.out)
+			if l.flags.Store != "" {
 				row[5] = fmt.Sprint(r.led)
 			}
 		}
 		cells = append(cells, row)
 	}
-	text := dev.Table(cells, func(row, column int, text string) string {
+	text := Table(cells, func(row, column int, text string) string {
 		switch {
 		case row == 0:
 			return l.ink.Heading(text)

@@ -1,4 +1,4 @@
-package main
+package dev
 
 import (
 	"cmp"
@@ -16,41 +16,39 @@ import (
 	"dunlin/internal/base/task"
 	"dunlin/internal/engine/authn"
 	"dunlin/internal/ops/config"
-	"dunlin/internal/ops/dev"
 	"dunlin/internal/ops/logging"
 	"dunlin/internal/ops/output"
-	"dunlin/server"
 )
 
 // devCluster is the nodes of a cluster. They run in this process or, if the user can manage them, each in its own.
 type devCluster struct {
-	flags  *devFlags
+	flags  *Options
 	ink    output.Ink
-	screen *dev.Screen
-	choose func(host string, want dev.Ports) (dev.Ports, error)
+	screen *Screen
+	choose func(host string, want Ports) (Ports, error)
 	least  slog.LevelVar // the lowest level that is shown
-	ports  []dev.Ports
-	nodes  []devServer
-	launch func(node int) (devServer, error) // nil for servers in this process
+	ports  []Ports
+	nodes  []Server
+	launch func(node int) (Server, error) // nil for servers in this process
 }
 
-// devServer is a running node.
-type devServer interface {
+// Server is a running node.
+type Server interface {
 	ClientURL() string
 	WebSocketURL() string
 	Shutdown()
 }
 
-func newDevCluster(f *devFlags, i output.Ink, screen *dev.Screen) *devCluster {
-	c := &devCluster{flags: f, ink: i, screen: screen, choose: dev.Choose}
-	if c.least.Set(slog.LevelWarn); f.logs || f.debug || f.trace {
+func newDevCluster(f *Options, i output.Ink, screen *Screen) *devCluster {
+	c := &devCluster{flags: f, ink: i, screen: screen, choose: Choose}
+	if c.least.Set(slog.LevelWarn); f.Logs || f.Debug || f.Trace {
 		c.least.Set(loglevel.Trace)
 	}
 	return c
 }
 
 func (c *devCluster) start() error {
-	for i := range c.flags.clusters * c.flags.nodes {
+	for i := range c.flags.Clusters * c.flags.Nodes {
 		want := c.wanted(i)
 		err := c.startNode(i, want)
 		var taken *net.OpError
@@ -66,18 +64,18 @@ func (c *devCluster) start() error {
 }
 
 // wanted returns the ports that a node should have, if they are free. 0 means any port.
-func (c *devCluster) wanted(i int) dev.Ports {
-	if c.flags.port <= 0 {
-		return dev.Ports{}
+func (c *devCluster) wanted(i int) Ports {
+	if c.flags.Port <= 0 {
+		return Ports{}
 	}
-	return dev.Ports{
-		Client: c.flags.port + i, Cluster: dev.FirstCluster + i, Monitor: dev.FirstMonitor + i, Gateway: dev.FirstGateway + i,
-		MQTT: dev.FirstMQTT + i, WebSocket: dev.FirstWebSocket + i,
+	return Ports{
+		Client: c.flags.Port + i, Cluster: FirstCluster + i, Monitor: FirstMonitor + i, Gateway: FirstGateway + i,
+		MQTT: FirstMQTT + i, WebSocket: FirstWebSocket + i,
 	}
 }
 
-func (c *devCluster) startNode(i int, want dev.Ports) error {
-	ports, err := c.choose(c.flags.host, want)
+func (c *devCluster) startNode(i int, want Ports) error {
+	ports, err := c.choose(c.flags.Host, want)
 	if err != nil {
 		return err
 	}
@@ -96,31 +94,27 @@ func (c *devCluster) startNode(i int, want dev.Ports) error {
 }
 
 // run starts a node in this process.
-func (c *devCluster) run(i int) (devServer, error) {
-	node, err := server.New(c.options(i), server.WithLogger(logging.To(c.screen, logging.Prefixed{
-		Prefix: c.paint(i, c.name(i)+" |") + " ", Colour: c.ink.On, Debug: c.flags.debug, Trace: c.flags.trace,
+func (c *devCluster) run(i int) (Server, error) {
+	return c.flags.StartServer(c.options(i), logging.To(c.screen, logging.Prefixed{
+		Prefix: c.paint(i, c.name(i)+" |") + " ", Colour: c.ink.On, Debug: c.flags.Debug, Trace: c.flags.Trace,
 		Least: &c.least,
-	})))
-	if err != nil {
-		return nil, err
-	}
-	return node, node.Start()
+	}))
 }
 
 // name has the same length for all nodes, so that their log lines are aligned.
 func (c *devCluster) name(i int) string {
-	if c.flags.leaf {
+	if c.flags.Leaf {
 		return [...]string{"core", "edge"}[i]
 	}
 	letter := "n"
-	if c.flags.clusters > 1 {
-		letter, i = c.cluster(i), i%c.flags.nodes
+	if c.flags.Clusters > 1 {
+		letter, i = c.cluster(i), i%c.flags.Nodes
 	}
-	return fmt.Sprintf("%s%0*d", letter, len(strconv.Itoa(c.flags.nodes)), i+1)
+	return fmt.Sprintf("%s%0*d", letter, len(strconv.Itoa(c.flags.Nodes)), i+1)
 }
 
 // cluster is the name of the cluster that node i belongs to, if there are several.
-func (c *devCluster) cluster(i int) string { return string(rune('a' + i/c.flags.nodes)) }
+func (c *devCluster) cluster(i int) string { return string(rune('a' + i/c.flags.Nodes)) }
 
 // devColours are the colours of the nodes. The levels use others.
 var devColours = []string{"36", "35", "34", "33", "32", "96", "95", "94"}
@@ -134,43 +128,43 @@ func (c *devCluster) paint(i int, s string) string {
 func (c *devCluster) options(i int) *config.Options {
 	o, ports := config.New(), c.ports[i]
 	o.ServerName = c.name(i)
-	o.Host, o.Port, o.HTTPPort = c.flags.host, ports.Client, ports.Monitor
-	o.WebSocket = config.WebSocket{Host: c.flags.host, Port: ports.WebSocket, NoTLS: true}
+	o.Host, o.Port, o.HTTPPort = c.flags.Host, ports.Client, ports.Monitor
+	o.WebSocket = config.WebSocket{Host: c.flags.Host, Port: ports.WebSocket, NoTLS: true}
 	o.AnonymousDashboard = true
-	o.Debug, o.Trace = c.flags.debug, c.flags.trace
+	o.Debug, o.Trace = c.flags.Debug, c.flags.Trace
 	o.ReconnectErrorReports = 60 // a node that was stopped on purpose should not fill the screen
 	if c.private() {
 		o.Accounts = []*config.Account{{Name: config.DefaultSystemAccount}}
 		o.Auth.Users = []*authn.User{{Name: admin, Password: adminHashed, Account: config.DefaultSystemAccount}}
 	}
-	if o.JetStream, o.StoreDir = c.flags.store != "", c.flags.store; o.JetStream && c.flags.nodes > 1 {
+	if o.JetStream, o.StoreDir = c.flags.Store != "", c.flags.Store; o.JetStream && c.flags.Nodes > 1 {
 		o.StoreDir = filepath.Join(o.StoreDir, o.ServerName)
 	}
 	if o.JetStream {
-		o.MQTT = config.MQTT{Host: c.flags.host, Port: ports.MQTT}
+		o.MQTT = config.MQTT{Host: c.flags.Host, Port: ports.MQTT}
 	}
-	if c.flags.leaf {
+	if c.flags.Leaf {
 		if i == 0 {
-			o.LeafNodes.Host, o.LeafNodes.Port = c.flags.host, ports.Gateway
+			o.LeafNodes.Host, o.LeafNodes.Port = c.flags.Host, ports.Gateway
 		} else {
 			o.LeafNodes.Remotes = []*config.RemoteLeaf{{URLs: []*url.URL{{Scheme: "nats-leaf", Host: c.address(c.ports[0].Gateway)}}}}
 		}
 		return o
 	}
 	name := "dev"
-	if c.flags.clusters > 1 {
+	if c.flags.Clusters > 1 {
 		name = c.cluster(i)
-		o.Gateway = config.Gateway{Name: name, Host: c.flags.host, Port: ports.Gateway}
+		o.Gateway = config.Gateway{Name: name, Host: c.flags.Host, Port: ports.Gateway}
 	}
-	if c.flags.nodes > 1 {
-		o.Cluster.Name, o.Cluster.Host, o.Cluster.Port = name, c.flags.host, ports.Cluster
+	if c.flags.Nodes > 1 {
+		o.Cluster.Name, o.Cluster.Host, o.Cluster.Port = name, c.flags.Host, ports.Cluster
 	}
 	for other, p := range c.ports {
 		switch {
 		case other == i:
-		case c.flags.clusters == 1 || other/c.flags.nodes == i/c.flags.nodes:
+		case c.flags.Clusters == 1 || other/c.flags.Nodes == i/c.flags.Nodes:
 			o.Cluster.Routes = append(o.Cluster.Routes, &url.URL{Scheme: "nats", Host: c.address(p.Cluster)})
-		case other%c.flags.nodes == 0: // one server is enough to find its cluster
+		case other%c.flags.Nodes == 0: // one server is enough to find its cluster
 			o.Gateway.Remotes = append(o.Gateway.Remotes, &config.RemoteGateway{
 				Name: c.cluster(other), URLs: []*url.URL{{Scheme: "nats", Host: c.address(p.Gateway)}},
 			})
@@ -187,21 +181,21 @@ const (
 
 // private reports whether only programs on this machine can reach the nodes.
 func (c *devCluster) private() bool {
-	ip := net.ParseIP(c.flags.host)
-	return c.flags.host == "localhost" || ip != nil && ip.IsLoopback()
+	ip := net.ParseIP(c.flags.Host)
+	return c.flags.Host == "localhost" || ip != nil && ip.IsLoopback()
 }
 
 // address is where this machine can reach a port of the nodes.
 func (c *devCluster) address(port int) string {
-	host := c.flags.host
+	host := c.flags.Host
 	if ip := net.ParseIP(host); host == "" || ip != nil && ip.IsUnspecified() {
 		host = "127.0.0.1"
 	}
 	return net.JoinHostPort(host, strconv.Itoa(port))
 }
 
-// devReport is the JSON for a running cluster.
-type devReport struct {
+// Report is the JSON for a running cluster.
+type Report struct {
 	Store string    `json:"store,omitempty"`
 	Nodes []devURLs `json:"nodes"`
 }
@@ -216,17 +210,17 @@ type devURLs struct {
 	Browsers   string `json:"browsers"`
 }
 
-func (c *devCluster) report() *devReport {
-	r := &devReport{Store: c.flags.store}
+func (c *devCluster) report() *Report {
+	r := &Report{Store: c.flags.Store}
 	for i, p := range c.ports {
 		u := devURLs{Name: c.name(i), Clients: c.nodes[i].ClientURL(), Monitoring: "http://" + c.address(p.Monitor), Browsers: c.nodes[i].WebSocketURL()}
 		switch {
-		case c.flags.leaf && i == 0:
+		case c.flags.Leaf && i == 0:
 			u.Servers = "nats-leaf://" + c.address(p.Gateway)
-		case !c.flags.leaf && c.flags.nodes > 1:
+		case !c.flags.Leaf && c.flags.Nodes > 1:
 			u.Servers = "nats://" + c.address(p.Cluster)
 		}
-		if c.flags.store != "" {
+		if c.flags.Store != "" {
 			u.Devices = "mqtt://" + c.address(p.MQTT)
 		}
 		r.Nodes = append(r.Nodes, u)
@@ -240,7 +234,7 @@ func (c *devCluster) show(demo *task.Group) error {
 	for _, u := range c.report().Nodes {
 		rows = append(rows, []string{u.Name, u.Clients, cmp.Or(u.Servers, "-"), u.Monitoring, cmp.Or(u.Devices, "-"), u.Browsers})
 	}
-	table := dev.Table(rows, func(row, column int, text string) string {
+	table := Table(rows, func(row, column int, text string) string {
 		switch {
 		case row == 0:
 			return c.ink.Heading(text)
@@ -250,24 +244,24 @@ func (c *devCluster) show(demo *task.Group) error {
 		return text
 	})
 	more := "Ctrl-C stops them all; --demo shows traffic, --logs what the servers log."
-	if c.flags.demo {
+	if c.flags.Demo {
 		more = "Ctrl-C stops them all; --logs shows what the servers log."
 	}
-	if c.flags.store != "" {
-		more = "Streams are stored in " + c.ink.Value(c.flags.store) + "\n" + more
+	if c.flags.Store != "" {
+		more = "Streams are stored in " + c.ink.Value(c.flags.Store) + "\n" + more
 	}
-	if !c.flags.demo {
-		steps := firstSteps(c.nodes[0].ClientURL(), c.ink)
-		if c.flags.store != "" {
+	if !c.flags.Demo {
+		steps := FirstSteps(c.nodes[0].ClientURL(), c.ink)
+		if c.flags.Store != "" {
 			steps += "\n" + c.streamSteps()
 		}
 		more = steps + "\n" + more
 	}
-	if c.private() && !c.flags.demo {
+	if c.private() && !c.flags.Demo {
 		more = fmt.Sprintf("All servers at a glance, and many other commands for operators:\n\n    %s\n\n%s", c.ink.Flag("nats -s "+c.nodes[0].ClientURL()+" --user "+admin+" --password "+admin+" server list"), more)
 	}
 	more = c.elsewhere() + fmt.Sprintf("Dashboard: %s\n\n", c.ink.Value("http://"+c.address(c.ports[0].Monitor)+"/ui/")) + more
-	if _, err := fmt.Fprintf(c.screen, "\n%s\n%s\n\n", table, more); err != nil || !c.flags.demo {
+	if _, err := fmt.Fprintf(c.screen, "\n%s\n%s\n\n", table, more); err != nil || !c.flags.Demo {
 		return err
 	}
 	return c.startDemo(demo, nil)
@@ -275,21 +269,21 @@ func (c *devCluster) show(demo *task.Group) error {
 
 // startDemo connects clients to all nodes except those that are off.
 func (c *devCluster) startDemo(demo *task.Group, off func(node int) bool) error {
-	var targets []dev.Target
+	var targets []Target
 	for i, p := range c.ports {
 		if off == nil || !off(i) {
-			targets = append(targets, dev.Target{Name: c.name(i), Address: c.address(p.Client)})
+			targets = append(targets, Target{Name: c.name(i), Address: c.address(p.Client)})
 		}
 	}
-	return dev.StartDemo(demo, c.screen, targets, c.flags.rate, c.replicas())
+	return StartDemo(demo, c.screen, targets, c.flags.Rate, c.replicas())
 }
 
 // replicas is the usual number of replicas for a stream on this many nodes, 0 without streams.
 func (c *devCluster) replicas() int {
 	switch {
-	case c.flags.store == "":
+	case c.flags.Store == "":
 		return 0
-	case c.flags.nodes < 3: // with two, neither could fail
+	case c.flags.Nodes < 3: // with two, neither could fail
 		return 1
 	}
 	return 3
@@ -311,7 +305,7 @@ func (c *devCluster) streamSteps() string {
 func (c *devCluster) elsewhere() string {
 	var b strings.Builder
 	for i, p := range c.ports {
-		if want := c.flags.port + i; c.flags.port > 0 && p.Client != want {
+		if want := c.flags.Port + i; c.flags.Port > 0 && p.Client != want {
 			fmt.Fprintf(&b, "%s another program uses port %d; %s has port %d instead.\n", c.ink.Heading("Note:"), want, c.name(i), p.Client)
 		}
 	}
