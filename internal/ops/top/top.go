@@ -1,0 +1,344 @@
+package top
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/url"
+	"os"
+	"slices"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"dunlin/internal/base/figure"
+	"dunlin/internal/ops/logging"
+	"dunlin/internal/ops/output"
+	"dunlin/internal/ops/remote"
+	"dunlin/internal/proto/sysapi"
+)
+
+// topOrders are the sort orders for connections. Each has a column to sort by, and the requests that return the
+// connections to show first.
+var topOrders = map[string]struct {
+	by    func(*topConnection) float64
+	sorts []string
+}{
+	"bytes":   {func(c *topConnection) float64 { return c.BytesIn + c.BytesOut }, []string{"bytes_from", "bytes_to"}},
+	"msgs":    {func(c *topConnection) float64 { return c.MsgsIn + c.MsgsOut }, []string{"msgs_from", "msgs_to"}},
+	"pending": {func(c *topConnection) float64 { return float64(c.Pending) }, []string{"pending"}},
+	"subs":    {func(c *topConnection) float64 { return float64(c.Subscriptions) }, []string{"subs"}},
+	"rtt":     {func(c *topConnection) float64 { return float64(c.rtt) }, []string{"rtt"}},
+}
+
+// Options are the flags of dunlin top.
+type Options struct {
+	Sort  string // the order of connections: a key of topOrders
+	Limit int    // of connections
+	Every time.Duration
+	JSON  bool
+}
+
+// Check reports a flag that is out of range.
+func (o *Options) Check() error {
+	if topOrders[o.Sort].by == nil {
+		return fmt.Errorf("cannot sort connections by %q, only by bytes, msgs, pending, subs or rtt", o.Sort)
+	}
+	if o.Every < 100*time.Millisecond || o.Limit < 0 {
+		return errors.New("--every must be at least 100ms, and -n at least 0")
+	}
+	return nil
+}
+
+// Run keeps updating a terminal, or writes once to anything else.
+func Run(ctx context.Context, p *remote.Monitor, o *Options, stdout *os.File) error {
+	live := logging.IsTerminal(stdout) && !o.JSON
+	var before *topSample
+	for {
+		now, err := takeSample(ctx, p, o)
+		switch {
+		case ctx.Err() != nil:
+			return nil
+		case err != nil && (before == nil || !live):
+			return err
+		case err != nil: // the server may be back soon
+			fmt.Fprintf(stdout, "\r\x1b[K%s", output.Printable(err.Error()))
+		case live:
+			fmt.Fprint(stdout, "\x1b[H\x1b[2J", now.since(before).text(o, output.InkFor(stdout)))
+		case before != nil:
+			return now.since(before).print(o, stdout)
+		}
+		if err == nil {
+			before = now
+		}
+		select {
+		case <-ctx.Done():
+		case <-time.After(o.Every):
+		}
+	}
+}
+
+// topSample is what the servers report at one moment.
+type topSample struct {
+	at          time.Time
+	silent      []string
+	servers     []topCounts
+	connections map[connectionID]topClient
+}
+
+type connectionID struct {
+	server string
+	cid    uint64
+}
+
+type topCounts struct {
+	ID, Name, Cluster string
+	Varz              struct {
+		Now           time.Time
+		Start         time.Time
+		InMsgs        int64 `json:"in_client_msgs"`
+		OutMsgs       int64 `json:"out_client_msgs"`
+		InBytes       int64 `json:"in_client_bytes"`
+		OutBytes      int64 `json:"out_client_bytes"`
+		Connections   int
+		Subscriptions int
+		SlowConsumers int64 `json:"slow_consumers"`
+		CPU           float64
+		Mem           int64
+	}
+	Healthz struct{ Status, Error string }
+	Connz   struct{ Connections []topClient }
+}
+
+type topClient struct {
+	Cid      uint64
+	Name     string
+	IP       string
+	Port     int
+	Account  string
+	User     string `json:"authorized_user"`
+	InMsgs   int64  `json:"in_msgs"`
+	OutMsgs  int64  `json:"out_msgs"`
+	InBytes  int64  `json:"in_bytes"`
+	OutBytes int64  `json:"out_bytes"`
+	Pending  int64  `json:"pending_bytes"`
+	Subs     int    `json:"subscriptions"`
+	RTT      string
+	server   string
+}
+
+func takeSample(ctx context.Context, p *remote.Monitor, o *Options) (*topSample, error) {
+	var all struct {
+		Silent  []string
+		Servers []topCounts
+	}
+	if err := p.Get(ctx, "top", "ui/data/overview", nil, &all); err != nil {
+		return nil, err
+	}
+	s := &topSample{at: time.Now(), silent: all.Silent, servers: all.Servers, connections: map[connectionID]topClient{}}
+	for _, sort := range topOrders[o.Sort].sorts {
+		if err := p.Get(ctx, "top", "ui/data/connections", url.Values{"sort": {sort}}, &all); err != nil {
+			return nil, err
+		}
+		for _, server := range all.Servers {
+			for _, c := range server.Connz.Connections {
+				c.server = server.Name
+				s.connections[connectionID{server.ID, c.Cid}] = c
+			}
+		}
+	}
+	return s, nil
+}
+
+// View is what dunlin top shows. All rates are per second.
+type View struct {
+	Time        time.Time        `json:"time"`
+	Silent      []string         `json:"silent"` // known servers that did not answer
+	Servers     []topServer      `json:"servers"`
+	Connections []*topConnection `json:"connections"`
+}
+
+type topServer struct {
+	Name          string    `json:"name"`
+	Cluster       string    `json:"cluster,omitempty"`
+	Fault         string    `json:"fault,omitempty"`
+	MsgsIn        float64   `json:"msgs_in"`
+	MsgsOut       float64   `json:"msgs_out"`
+	BytesIn       float64   `json:"bytes_in"`
+	BytesOut      float64   `json:"bytes_out"`
+	Connections   int       `json:"connections"`
+	Subscriptions int       `json:"subscriptions"`
+	SlowConsumers int64     `json:"slow_consumers"`
+	CPU           float64   `json:"cpu"` // percentage of one core
+	Memory        int64     `json:"memory"`
+	Start         time.Time `json:"start"`
+}
+
+type topConnection struct {
+	Server        string  `json:"server"`
+	Cid           uint64  `json:"cid"`
+	Name          string  `json:"name,omitempty"`
+	Address       string  `json:"address"`
+	Account       string  `json:"account,omitempty"`
+	User          string  `json:"user,omitempty"`
+	MsgsIn        float64 `json:"msgs_in"`
+	MsgsOut       float64 `json:"msgs_out"`
+	BytesIn       float64 `json:"bytes_in"`
+	BytesOut      float64 `json:"bytes_out"`
+	Pending       int64   `json:"pending"`
+	Subscriptions int     `json:"subscriptions"`
+	RTT           string  `json:"rtt,omitempty"`
+	rtt           time.Duration
+}
+
+// since calculates rates. For the first sample they are 0.
+func (s *topSample) since(before *topSample) *View {
+	v := &View{Time: s.at.UTC(), Silent: append([]string{}, s.silent...), Servers: []topServer{}, Connections: []*topConnection{}}
+	for _, now := range s.servers {
+		n := now.Varz
+		t := topServer{
+			Name: now.Name, Cluster: now.Cluster, Connections: n.Connections, Subscriptions: n.Subscriptions,
+			SlowConsumers: n.SlowConsumers, CPU: n.CPU, Memory: n.Mem, Start: n.Start,
+		}
+		if now.Healthz.Status != "ok" {
+			t.Fault = cmp.Or(now.Healthz.Error, "no answer about its health")
+		}
+		if i := before.find(now.ID); i >= 0 {
+			was := before.servers[i].Varz
+			each := remote.Rates(n.Now.Sub(was.Now))
+			t.MsgsIn, t.MsgsOut = each(n.InMsgs, was.InMsgs), each(n.OutMsgs, was.OutMsgs)
+			t.BytesIn, t.BytesOut = each(n.InBytes, was.InBytes), each(n.OutBytes, was.OutBytes)
+		}
+		v.Servers = append(v.Servers, t)
+	}
+	slices.SortFunc(v.Servers, func(a, b topServer) int {
+		return cmp.Or(cmp.Compare(a.Cluster, b.Cluster), cmp.Compare(a.Name, b.Name))
+	})
+	for id, now := range s.connections {
+		c := &topConnection{
+			Server: now.server, Cid: now.Cid, Name: now.Name, Address: fmt.Sprintf("%s:%d", now.IP, now.Port), Account: now.Account,
+			User: now.User, Pending: now.Pending, Subscriptions: now.Subs, RTT: now.RTT,
+		}
+		c.rtt, _ = time.ParseDuration(now.RTT) // 0 if not measured yet
+		if before != nil {
+			if was, ok := before.connections[id]; ok {
+				each := remote.Rates(s.at.Sub(before.at))
+				c.MsgsIn, c.MsgsOut = each(now.InMsgs, was.InMsgs), each(now.OutMsgs, was.OutMsgs)
+				c.BytesIn, c.BytesOut = each(now.InBytes, was.InBytes), each(now.OutBytes, was.OutBytes)
+			}
+		}
+		v.Connections = append(v.Connections, c)
+	}
+	return v
+}
+
+func (s *topSample) find(id string) int {
+	if s == nil {
+		return -1
+	}
+	return slices.IndexFunc(s.servers, func(c topCounts) bool { return c.ID == id })
+}
+
+// first keeps only the connections to show, in their order.
+func (v *View) first(o *Options) {
+	by := topOrders[o.Sort].by
+	slices.SortFunc(v.Connections, func(a, b *topConnection) int {
+		return cmp.Or(cmp.Compare(by(b), by(a)), cmp.Compare(a.Server, b.Server), cmp.Compare(a.Cid, b.Cid))
+	})
+	v.Connections = v.Connections[:min(len(v.Connections), o.Limit)]
+}
+
+func (v *View) print(o *Options, to io.Writer) error {
+	if !o.JSON {
+		_, err := io.WriteString(to, v.text(o, output.Ink{}))
+		return err
+	}
+	v.first(o)
+	return output.WriteJSON(to, v)
+}
+
+func (v *View) text(o *Options, i output.Ink) string {
+	v.first(o)
+	var b strings.Builder
+	var faults, drained []string
+	for _, name := range v.Silent {
+		faults = append(faults, output.Printable(name)+" does not answer")
+	}
+	for _, s := range v.Servers {
+		switch s.Fault {
+		case "":
+		case sysapi.HealthLameDuck:
+			drained = append(drained, output.Printable(s.Name)+" is drained: stop or restart it")
+		default:
+			faults = append(faults, output.Printable(s.Name)+": "+output.Printable(s.Fault))
+		}
+	}
+	health := i.Paint("32", "all healthy")
+	switch {
+	case len(faults) > 0:
+		health = i.Paint("1;31", output.Count(len(faults), "fault"))
+	case len(drained) > 0:
+		health = fmt.Sprintf("%d drained", len(drained))
+	}
+	fmt.Fprintf(&b, "%s, %s, at %s\n", i.Heading(output.Count(len(v.Servers), "server")), health, v.Time.Local().Format(time.TimeOnly))
+	for _, f := range append(faults, drained...) {
+		fmt.Fprintf(&b, "  %s\n", f)
+	}
+	servers := [][]string{{"SERVER", "CLUSTER", "MSGS IN/s", "MSGS OUT/s", "IN/s", "OUT/s", "CLIENTS", "SUBS", "SLOW", "CPU", "MEMORY", "RUNNING"}}
+	for _, s := range v.Servers {
+		servers = append(servers, []string{
+			s.Name, s.Cluster, figure.Short(s.MsgsIn), figure.Short(s.MsgsOut), figure.Short(s.BytesIn) + "B", figure.Short(s.BytesOut) + "B", fmt.Sprint(s.Connections),
+			fmt.Sprint(s.Subscriptions), fmt.Sprint(s.SlowConsumers), fmt.Sprintf("%.0f%%", s.CPU), figure.Short(float64(s.Memory)) + "B", figure.Age(v.Time.Sub(s.Start)),
+		})
+	}
+	writeColumns(&b, i, servers, 2)
+	clients := [][]string{{"CLIENT", "SERVER", "ACCOUNT", "CID", "MSGS IN/s", "MSGS OUT/s", "IN/s", "OUT/s", "PENDING", "SUBS", "RTT"}}
+	for _, c := range v.Connections {
+		clients = append(clients, []string{
+			cmp.Or(c.Name, c.User, c.Address), c.Server, c.Account, fmt.Sprint(c.Cid), figure.Short(c.MsgsIn), figure.Short(c.MsgsOut), figure.Short(c.BytesIn) + "B",
+			figure.Short(c.BytesOut) + "B", figure.Short(float64(c.Pending)) + "B", fmt.Sprint(c.Subscriptions), figure.Duration(c.rtt),
+		})
+	}
+	if len(v.Connections) > 0 {
+		writeColumns(&b, i, clients, 3)
+	}
+	return b.String()
+}
+
+// writeColumns writes a table after a blank line. The first columns hold names, the others figures.
+func writeColumns(b *strings.Builder, i output.Ink, rows [][]string, names int) {
+	widths := make([]int, len(rows[0]))
+	for _, row := range rows {
+		for n := range row {
+			row[n] = cmp.Or(clip(output.Printable(row[n])), "-")
+			widths[n] = max(widths[n], utf8.RuneCountInString(row[n]))
+		}
+	}
+	for n, row := range rows {
+		var line strings.Builder
+		for k, cell := range row {
+			gap := strings.Repeat(" ", widths[k]-utf8.RuneCountInString(cell))
+			if k < names {
+				line.WriteString(cell + gap + "  ")
+			} else {
+				line.WriteString(gap + cell + "  ")
+			}
+		}
+		text := strings.TrimRight(line.String(), " ")
+		if n == 0 {
+			text = "\n" + i.Heading(text)
+		}
+		b.WriteString(text + "\n")
+	}
+}
+
+// clip keeps a long name from pushing the other columns off the screen.
+func clip(name string) string {
+	const most = 24
+	if r := []rune(name); len(r) > most {
+		return string(r[:most-1]) + "…"
+	}
+	return name
+}
