@@ -2,20 +2,12 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io"
 	"os"
 	"os/signal"
-	"path/filepath"
 	"syscall"
-	"text/tabwriter"
 
-	"dunlin/internal/base/disk"
-	"dunlin/internal/base/vault"
-	"dunlin/internal/engine/jetstream"
-	"dunlin/internal/ops/config"
-	"dunlin/internal/ops/output"
+	"dunlin/internal/ops/storecheck"
 )
 
 var checkStoreCommand = subcommand{
@@ -50,104 +42,22 @@ Without --repair, it changes nothing. The exit code is 1 if any damage remains.
 	run: runCheckStore,
 }
 
-var errDamaged = errors.New("some data is damaged. A running server repairs streams with replicas from the other servers within hours. For others, restore the folder from a backup, or let them continue without the lost messages: --repair")
-
 // runCheckStore checks the folder that holds the streams.
 func runCheckStore(args []string, _, stdout, stderr *os.File) error {
 	set := newFlags()
-	file, asJSON, repair := "", false, false
-	set.StringVar(&file, "c", "", "")
-	set.StringVar(&file, "config", "", "")
-	set.BoolVar(&asJSON, "json", false, "")
-	set.BoolVar(&repair, "repair", false, "")
+	var o storecheck.Options
+	set.StringVar(&o.ConfigFile, "c", "", "")
+	set.StringVar(&o.ConfigFile, "config", "", "")
+	set.BoolVar(&o.JSON, "json", false, "")
+	set.BoolVar(&o.Repair, "repair", false, "")
 	if err := parseFlags(set, "check-store", args); err != nil {
 		return err
 	}
 	if set.NArg() > 1 {
 		return fmt.Errorf("unexpected word %q after the folder", set.Arg(1))
 	}
-	dir, keys, err := storeOf(file, set.Arg(0))
-	if err != nil {
-		return err
-	}
+	o.Dir = set.Arg(0)
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
-	bar := output.NewProgressBar(stderr)
-	found, err := jetstream.Check(ctx, disk.OS, dir, keys, repair, func(read, all int64) {
-		bar.Show(uint64(read), uint64(all), fmt.Sprintf("%d of %d MB", read>>20, all>>20))
-	})
-	bar.Clear()
-	if err != nil {
-		return err
-	}
-	if asJSON {
-		err = output.WriteJSON(stdout, found)
-	} else {
-		err = printChecked(stdout, found)
-	}
-	if err == nil && found.Damaged() {
-		err = errDamaged
-	}
-	return err
-}
-
-// storeOf finds the folder that holds the streams, and the keys to its files.
-func storeOf(file, dir string) (string, vault.Keys, error) {
-	o := config.New()
-	if file != "" {
-		var err error
-		if o, err = config.Load(file); err != nil {
-			return "", vault.Keys{}, err
-		}
-	}
-	if dir == "" {
-		var err error
-		if dir, err = o.StreamsDir(); err != nil {
-			return "", vault.Keys{}, err
-		}
-	}
-	if inner := filepath.Join(dir, "streams"); isDir(inner) {
-		dir = inner
-	}
-	return dir, vault.Keys{Now: o.Streams.Key, Previous: o.Streams.PreviousKey}, nil
-}
-
-func isDir(name string) bool {
-	info, err := os.Stat(name)
-	return err == nil && info.IsDir()
-}
-
-func printChecked(to io.Writer, found *jetstream.Checked) error {
-	t := tabwriter.NewWriter(to, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(t, "ACCOUNT\tSTREAM\tREPLICAS\tMESSAGES\tBYTES\tFIRST\tLAST\tNEWER CHANGES\tSTATE")
-	for _, s := range found.Streams {
-		state := "ok"
-		if len(s.Damage) > 0 {
-			state = "damaged"
-		} else if len(s.Repaired) > 0 {
-			state = "repaired"
-		}
-		fmt.Fprintf(t, "%s\t%s\t%d\t%d\t%d\t%d\t%d\t%d\t%s\n", s.Account, s.Name, s.Replicas, s.Messages, s.Bytes, s.First, s.Last, s.Changes, state)
-	}
-	if err := t.Flush(); err != nil {
-		return err
-	}
-	for _, text := range found.Journal {
-		fmt.Fprintln(to, text)
-	}
-	for _, text := range found.Unused {
-		fmt.Fprintf(to, "%s; no stream needs it any more\n", text)
-	}
-	for _, s := range found.Streams {
-		for _, text := range s.Damage {
-			fmt.Fprintf(to, "Stream %q of account %q: %s\n", s.Name, s.Account, text)
-		}
-		for _, text := range s.Repaired {
-			fmt.Fprintf(to, "Stream %q of account %q is repaired: %s\n", s.Name, s.Account, text)
-		}
-		for _, name := range s.Aside {
-			fmt.Fprintf(to, "Stream %q of account %q: %s is a damaged file that a repair has replaced; delete it when you no longer need it\n", s.Name, s.Account, name)
-		}
-	}
-	return nil
+	return storecheck.Run(ctx, &o, stdout, stderr)
 }

@@ -13,6 +13,7 @@ import (
 	"dunlin/internal/ops/bench"
 	"dunlin/internal/ops/dashboard"
 	"dunlin/internal/ops/dev"
+	"dunlin/internal/ops/drain"
 	"dunlin/internal/ops/top"
 	"dunlin/internal/proto/sysapi"
 )
@@ -73,7 +74,7 @@ func TestFlagsBehindWords(t *testing.T) {
 // TestFieldsOfJSON: the help of each command explains exactly the fields that it prints with --json.
 func TestFieldsOfJSON(t *testing.T) {
 	printed := map[string]any{
-		"dev": dev.Report{}, "top": top.View{}, "bench": bench.Report{}, "audit": dashboard.Report{}, "drain": drainReport{},
+		"dev": dev.Report{}, "top": top.View{}, "bench": bench.Report{}, "audit": dashboard.Report{}, "drain": drain.Report{},
 		"mqtt": []sysapi.MQTTSession{}, "migrate": migrateReport{}, "check-store": jetstream.Checked{},
 	}
 	for _, c := range commands() {

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"dunlin/internal/ops/drain"
 	"dunlin/internal/testkit"
 )
 
@@ -70,7 +71,7 @@ func TestDrain(t *testing.T) {
 		t.Error("n2 still accepts clients")
 	}
 	text, err := runDrained(t, "n2", "--json", "--server", url(nodes[0]))
-	var last drainReport
+	var last drain.Report
 	if err != nil || json.Unmarshal([]byte(text), &last) != nil || last.Server != "n2" || !last.Done {
 		t.Errorf("%v: %s", err, text)
 	}
