@@ -2,20 +2,14 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io"
 	"os"
 	"os/signal"
 	"slices"
-	"strings"
 	"syscall"
 	"time"
 
-	"dunlin/internal/base/figure"
 	"dunlin/internal/ops/bench"
-	"dunlin/internal/ops/logging"
-	"dunlin/internal/ops/output"
 )
 
 var benchCommand = subcommand{
@@ -83,17 +77,9 @@ func benchNames() []string {
 	return names
 }
 
-// benchFlags are the flags of "dunlin bench".
-type benchFlags struct {
-	bench     bench.Bench
-	scenarios []*bench.Scenario // empty for all that can be played
-	plot      string
-	asJSON    bool
-}
-
-func parseBenchFlags(args []string) (*benchFlags, error) {
-	f, set := new(benchFlags), newFlags()
-	b := &f.bench
+func parseBenchFlags(args []string) (*bench.Command, error) {
+	f, set := new(bench.Command), newFlags()
+	b := &f.Bench
 	var to loginFlags
 	var compare bench.Server
 	set.IntVar(&b.Load.Clients, "clients", 4, "")
@@ -105,8 +91,8 @@ func parseBenchFlags(args []string) (*benchFlags, error) {
 	set.StringVar(&compare.URLs, "compare", "", "")
 	set.StringVar(&compare.Credentials, "compare-creds", "", "")
 	set.IntVar(&b.Rounds, "rounds", 0, "")
-	set.StringVar(&f.plot, "plot", "", "")
-	set.BoolVar(&f.asJSON, "json", false, "")
+	set.StringVar(&f.PlotFile, "plot", "", "")
+	set.BoolVar(&f.JSON, "json", false, "")
 	to.add(set)
 	if err := parseFlags(set, "bench", args); err != nil {
 		return nil, err
@@ -116,7 +102,7 @@ func parseBenchFlags(args []string) (*benchFlags, error) {
 		if i < 0 {
 			return nil, fmt.Errorf("there is no scenario %q; dunlin bench --help lists them", name)
 		}
-		f.scenarios = append(f.scenarios, &bench.Scenarios[i])
+		f.Scenarios = append(f.Scenarios, &bench.Scenarios[i])
 	}
 	login, err := to.login("")
 	if err != nil {
@@ -150,145 +136,5 @@ func runBench(args []string, _, stdout, stderr *os.File) error {
 	interrupted, stop := signal.NotifyContext(closed, syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
 	context.AfterFunc(interrupted, stop) // a second Ctrl-C ends the program at once
-	if len(f.scenarios) == 0 {
-		if err := f.all(interrupted, stderr); err != nil {
-			return err
-		}
-	}
-	bar := output.NewProgressBar(stderr)
-	f.bench.Progress = func(scenario string, done, rate float64) {
-		bar.Show(uint64(done*1000), 1000, fmt.Sprintf("%s: %s messages/s", scenario, figure.Short(rate)))
-	}
-	table := &benchTable{to: stdout, ink: output.InkFor(stdout), servers: f.bench.Servers, narrow: narrow(stdout)}
-	var results []*bench.Result
-	for _, s := range f.scenarios {
-		if interrupted.Err() != nil {
-			break
-		}
-		var r *bench.Result
-		r, err = f.bench.Play(interrupted, s)
-		bar.Clear()
-		if err != nil {
-			break
-		}
-		if r == nil { // interrupted before the first message
-			continue
-		}
-		results = append(results, r)
-		if !f.asJSON {
-			table.row(r)
-		}
-	}
-	if !f.asJSON && len(results) == 1 {
-		table.histogram(results[0])
-	}
-	if f.asJSON && len(results) > 0 {
-		err = errors.Join(err, output.WriteJSON(stdout, f.bench.Report(results)))
-	}
-	if f.plot != "" && len(results) > 0 {
-		err = errors.Join(err, os.WriteFile(f.plot, []byte(f.bench.Plot(results)), 0o644))
-	}
-	return err
-}
-
-// narrow reports whether a terminal has no room for whole tables.
-func narrow(f *os.File) bool {
-	columns, _ := logging.Size(f)
-	return columns > 0 && columns < 72
-}
-
-// all chooses every scenario that the servers can play.
-func (f *benchFlags) all(ctx context.Context, stderr io.Writer) error {
-	obstacle, err := f.bench.HasStreams(ctx)
-	if err != nil {
-		return err
-	}
-	for i := range bench.Scenarios {
-		if s := &bench.Scenarios[i]; obstacle == "" || !s.Streams {
-			f.scenarios = append(f.scenarios, s)
-		}
-	}
-	if obstacle != "" && ctx.Err() == nil {
-		fmt.Fprintf(stderr, "%s: note: the scenarios with streams are left out: %s\n", program, output.Printable(obstacle))
-	}
-	return nil
-}
-
-// benchTable prints results as they arrive.
-type benchTable struct {
-	to      io.Writer
-	ink     output.Ink
-	servers []bench.Server
-	narrow  bool // there is room only for the most important columns
-	rows    int
-}
-
-func (t *benchTable) line(label string, cells ...string) string {
-	var b strings.Builder
-	fmt.Fprintf(&b, "%-12s", label)
-	for n, cell := range cells {
-		if !t.narrow || n == 0 || n == 2 || n == 4 {
-			fmt.Fprintf(&b, "%9s", cell)
-		}
-	}
-	return b.String()
-}
-
-func (t *benchTable) row(r *bench.Result) {
-	if t.rows++; t.rows == 1 {
-		if len(t.servers) > 1 {
-			fmt.Fprintf(t.to, "A is %s, B is %s\n\n", output.Printable(t.servers[0].Address()), output.Printable(t.servers[1].Address()))
-		}
-		fmt.Fprintln(t.to, t.ink.Heading(t.line("SCENARIO", "MSGS/s", "BYTES/s", "P50", "P90", "P99", "P99.9", "MAX")))
-	}
-	label := r.Scenario
-	for n, f := range r.Servers {
-		if f.Messages == 0 {
-			continue
-		}
-		if len(t.servers) > 1 {
-			label = fmt.Sprintf("%-11s%c", label, 'A'+n)
-		}
-		cells := []string{figure.Short(f.Rate()), figure.Short(f.Rate()*float64(f.Bytes)/float64(max(f.Messages, 1))) + "B"}
-		for _, p := range bench.Percentiles {
-			if f.Latency == nil {
-				cells = append(cells, "-")
-			} else {
-				cells = append(cells, figure.Duration(f.Latency.Percentile(p)))
-			}
-		}
-		fmt.Fprintln(t.to, t.line(label, cells...))
-		label = ""
-	}
-	if r.Ratio > 0 {
-		fmt.Fprintln(t.to, t.ink.Value(t.line("       A / B", fmt.Sprintf("%.2fx", r.Ratio))))
-	}
-}
-
-// histogram draws the latencies of a result.
-func (t *benchTable) histogram(r *bench.Result) {
-	for n, f := range r.Servers {
-		if f.Latency == nil {
-			continue
-		}
-		title := "Latency"
-		if len(r.Servers) > 1 {
-			title = fmt.Sprintf("Latency of %c", 'A'+n)
-		}
-		fmt.Fprintf(t.to, "\n%s\n", t.ink.Heading(title))
-		width := 50.0
-		if t.narrow {
-			width = 15
-		}
-		all := 0.0
-		bars := f.Latency.Bars()
-		for _, b := range bars {
-			all += float64(b.Count)
-		}
-		for _, b := range bars {
-			share := float64(b.Count) / all
-			full := strings.Repeat("#", int(share*width+0.5))
-			fmt.Fprintf(t.to, "  up to %6s %5.1f %% %s\n", figure.Duration(time.Duration(b.UpTo*1000)), 100*share, t.ink.Flag(full))
-		}
-	}
+	return f.Run(interrupted, stdout, stderr)
 }

@@ -14,6 +14,7 @@ import (
 	"dunlin/internal/ops/dashboard"
 	"dunlin/internal/ops/dev"
 	"dunlin/internal/ops/drain"
+	"dunlin/internal/ops/migrate"
 	"dunlin/internal/ops/top"
 	"dunlin/internal/proto/sysapi"
 )
@@ -75,7 +76,7 @@ func TestFlagsBehindWords(t *testing.T) {
 func TestFieldsOfJSON(t *testing.T) {
 	printed := map[string]any{
 		"dev": dev.Report{}, "top": top.View{}, "bench": bench.Report{}, "audit": dashboard.Report{}, "drain": drain.Report{},
-		"mqtt": []sysapi.MQTTSession{}, "migrate": migrateReport{}, "check-store": jetstream.Checked{},
+		"mqtt": []sysapi.MQTTSession{}, "migrate": migrate.Report{}, "check-store": jetstream.Checked{},
 	}
 	for _, c := range commands() {
 		var want, got []string

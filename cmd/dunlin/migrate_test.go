@@ -8,6 +8,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"dunlin/internal/ops/migrate"
 	"dunlin/internal/testkit"
 	"dunlin/server"
 )
@@ -65,9 +66,9 @@ func TestMigrateInJSON(t *testing.T) {
 	from, to := migrationSides(t)
 	for _, c := range []struct{ flag, state string }{{"--dry-run", "to move"}, {"--switch=false", "to move"}, {"--switch", "moved"}} {
 		stdout, stderr, code := once(t, "migrate", "--json", c.flag, "--from", from.ClientURL(), "--to", to.ClientURL())
-		var got migrateReport
+		var got migrate.Report
 		err := json.Unmarshal([]byte(stdout), &got)
-		want := []migratedStream{{"ORDERS", c.state, 3, got.Streams[0].Bytes, 0}}
+		want := []migrate.StreamReport{{Name: "ORDERS", State: c.state, Messages: 3, Bytes: got.Streams[0].Bytes}}
 		if err != nil || code != 0 || stderr != "" || !slices.Equal(got.Streams, want) || want[0].Bytes == 0 {
 			t.Errorf("%s: %v, %q, exit code %d, %s", c.flag, err, stderr, code, stdout)
 		}

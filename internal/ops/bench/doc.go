@@ -1,9 +1,9 @@
 // Package bench measures NATS servers as users' programs see them: through the official Go client. Its user interface
 // is the command "dunlin bench".
 //
-// Owns: the scenarios, their load and its connections, latencies, and the plot.
+// Owns: the scenarios, their load and its connections, latencies, the tables and the plot.
 //
-// Does not own: flags, tables and JSON (cmd/dunlin). The module bench/ compares Dunlin with nats-server, without the
+// Does not own: flags and signals (cmd/dunlin). The module bench/ compares Dunlin with nats-server, without the
 // client library and with pinned processors.
 //
 // Concurrency: one scenario runs at a time. Its goroutines have ended when [Bench.Play] returns.

@@ -1,9 +1,9 @@
 // Package migrate moves the streams of an account from one server or cluster to another while clients work. Its user
 // interface is the command "dunlin migrate".
 //
-// Owns: the plan, the relay between the two sides, and switching each stream.
+// Owns: the plan, the relay between the two sides, switching each stream, and what the terminal shows.
 //
-// Does not own: flags and what the terminal shows (cmd/dunlin); backups and mirrors, which the two servers create.
+// Does not own: flags and signals (cmd/dunlin), the connections (ops/remote), and backups and mirrors, which the two servers create.
 //
 // # How a stream moves
 //
