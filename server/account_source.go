@@ -48,19 +48,19 @@ func (s *source) Account(name string) (info sysapi.AccountInfo, ok bool) {
 			info.Exports = exportsOf(o)
 		}
 	}
-	s.fillSigned(&info)
+	s.addClaims(&info)
 	if im := a.Imports(); im != nil {
 		info.Imports = importsOf(im)
 	}
 	return info, true
 }
 
-// fillSigned adds what the JWT of an account says.
-func (s *source) fillSigned(info *sysapi.AccountInfo) {
-	if s.signed.dir == nil {
+// addClaims adds what the JWT of an account says.
+func (s *source) addClaims(info *sysapi.AccountInfo) {
+	if s.operator.dir == nil {
 		return
 	}
-	a, c := s.signed.get(info.Name), s.signed.dir.Current(info.Name)
+	a, c := s.operator.get(info.Name), s.operator.dir.Current(info.Name)
 	if a == nil || c == nil {
 		return
 	}
@@ -121,7 +121,7 @@ func (s *source) mappingsOf(name string) map[string][]sysapi.MapTo {
 			list = a.Mappings
 		}
 	}
-	if a := s.signed.get(name); a != nil {
+	if a := s.operator.get(name); a != nil {
 		list = a.Mappings
 	}
 	if len(list) == 0 {

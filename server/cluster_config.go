@@ -90,7 +90,7 @@ func (r *rules) secure(block string, kind ocsp.Kind, cfg *link.Config, door auth
 	if t == nil {
 		return nil
 	}
-	if cfg.TLS, err = r.secured(block+".tls", kind, t); err != nil {
+	if cfg.TLS, err = r.buildTLS(block+".tls", kind, t); err != nil {
 		return fmt.Errorf("%s: %w", block, err)
 	}
 	if cfg.PinnedCerts, err = tlsconf.ParsePins(t.PinnedCerts); err != nil {

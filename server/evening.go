@@ -13,23 +13,23 @@ import (
 	"dunlin/internal/peer/client"
 )
 
-// evening is the server's state for balancing clients with other servers of its cluster.
-type evening struct {
+// rebalancer is the server's state for balancing clients with other servers of its cluster.
+type rebalancer struct {
 	*Server
-	plan   balance.Balance
-	moved  int // since it began
-	told   int // the number of clients announced last, and when
-	toldAt time.Time
+	plan        balance.Balance
+	moved       int // since it began
+	announced   int // the number of clients announced last, and when
+	announcedAt time.Time
 }
 
-func (s *Server) startEvening(*Options) error {
-	s.group.Go("balance clients", func(ctx context.Context) { (&evening{Server: s}).run(ctx) })
+func (s *Server) startRebalancer(*Options) error {
+	s.group.Go("balance clients", func(ctx context.Context) { (&rebalancer{Server: s}).run(ctx) })
 	return nil
 }
 
-// evensOut reports whether the server sends clients to others of its cluster, and accepts theirs. Behind a proxy whose
+// rebalances reports whether the server sends clients to others of its cluster, and accepts theirs. Behind a proxy whose
 // address is not configured, it does not know how clients reach it.
-func (s *Server) evensOut(o *Options) bool {
+func (s *Server) rebalances(o *Options) bool {
 	enabled := o.Cluster.BalanceClients && !o.Cluster.KeepClients
 	reachable := !o.Cluster.NoAdvertise && (!o.ProxyProtocol || o.ClientAdvertise != "")
 	return s.cluster != nil && enabled && reachable && !s.LameDuck()
@@ -38,7 +38,7 @@ func (s *Server) evensOut(o *Options) bool {
 // nearlyFull reports whether a server with this many clients should receive none from others.
 func nearlyFull(clients int, o *Options) bool { return clients*10 >= maxConns(o.MaxConn)*9 }
 
-func (e *evening) run(ctx context.Context) {
+func (r *rebalancer) run(ctx context.Context) {
 	tick := time.NewTicker(balance.Every)
 	defer tick.Stop()
 	for {
@@ -46,71 +46,71 @@ func (e *evening) run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case now := <-tick.C:
-			e.step(now)
+			r.step(now)
 		}
 	}
 }
 
-func (e *evening) step(now time.Time) {
-	count := e.clients.count()
-	opts := e.opts.Load()
-	on := e.evensOut(opts)
-	e.evens.Store(on)
+func (r *rebalancer) step(now time.Time) {
+	count := r.clients.count()
+	opts := r.opts.Load()
+	on := r.rebalances(opts)
+	r.rebalancing.Store(on)
 	if !on {
-		e.plan = balance.Balance{}
+		r.plan = balance.Balance{}
 		return
 	}
-	doors := e.cluster.Doors()
-	others := slices.DeleteFunc(e.system.EvenedOut(e.cluster.Name()), func(o balance.Server) bool { return doors[o.ID] == nil })
-	portions := e.plan.Next(now, count, others)
-	if len(others) > 0 && count != e.told && now.Sub(e.toldAt) >= balance.TellEvery && e.plan.Tells(now, e.told, count, others) {
-		e.told, e.toldAt = count, now
-		e.system.TellStatsz()
+	urls := r.cluster.ClientURLsByServer()
+	others := slices.DeleteFunc(r.system.BalancingPeers(r.cluster.Name()), func(o balance.Server) bool { return urls[o.ID] == nil })
+	portions := r.plan.Next(now, count, others)
+	if len(others) > 0 && count != r.announced && now.Sub(r.announcedAt) >= balance.TellEvery && r.plan.Tells(now, r.announced, count, others) {
+		r.announced, r.announcedAt = count, now
+		r.system.TellStatsz()
 	}
 	if len(portions) > 0 {
-		e.send(now, opts, portions, doors)
+		r.moveClients(now, opts, portions, urls)
 	}
-	if !e.plan.Uneven() && e.moved > 0 {
-		e.log.Info(fmt.Sprintf("Moved %d clients to other servers of the cluster; %d are left", e.moved, e.clients.count()))
-		e.moved = 0
+	if !r.plan.Uneven() && r.moved > 0 {
+		r.log.Info(fmt.Sprintf("Moved %d clients to other servers of the cluster; %d are left", r.moved, r.clients.count()))
+		r.moved = 0
 	}
 }
 
-// send moves clients to other servers, idle ones first.
-func (e *evening) send(now time.Time, opts *Options, portions []balance.Portion, doors map[string][]string) {
-	list := e.movable(now, opts)
-	e.departed.begin(now)
+// moveClients moves clients to other servers, idle ones first.
+func (r *rebalancer) moveClients(now time.Time, opts *Options, portions []balance.Portion, urls map[string][]string) {
+	list := r.movable(now, opts)
+	r.recentMoves.begin(now)
 	moving := make(map[*account.Account]int64) // other servers may still count them here when they arrive
 	for _, p := range portions {
 		sent := 0
 		for len(list) > 0 && sent < p.Clients {
 			if acc := list[0].Account(); acc.HasRoom(moving[acc]) {
-				e.departed.add(now, list[0]) // first: it may return at once
-				if list[0].Move(doors[p.To]) {
+				r.recentMoves.add(now, list[0]) // first: it may return at once
+				if list[0].Move(urls[p.To]) {
 					sent++
 					moving[acc]++
 				}
 			}
 			list = list[1:]
 		}
-		if sent > 0 && e.moved == 0 {
-			e.log.Info("Moving clients to servers of the cluster that have fewer")
+		if sent > 0 && r.moved == 0 {
+			r.log.Info("Moving clients to servers of the cluster that have fewer")
 		}
-		e.moved += sent
-		e.totals.moved.Add(int64(sent))
-		e.plan.Sent(p.To, sent)
+		r.moved += sent
+		r.totals.moved.Add(int64(sent))
+		r.plan.Sent(p.To, sent)
 	}
 }
 
 // movable are the clients that may be moved, longest idle first.
-func (e *evening) movable(now time.Time, opts *Options) []*client.Client {
+func (r *rebalancer) movable(now time.Time, opts *Options) []*client.Client {
 	type candidate struct {
 		*client.Client
 		idle int64
 	}
 	var found []candidate
-	for _, c := range e.clients.all() {
-		if idle, ok := c.Movable(now); ok && !stays(opts, c) {
+	for _, c := range r.clients.all() {
+		if idle, ok := c.Movable(now); ok && !isLocal(opts, c) {
 			found = append(found, candidate{c, idle})
 		}
 	}
@@ -122,9 +122,9 @@ func (e *evening) movable(now time.Time, opts *Options) []*client.Client {
 	return list
 }
 
-// stays reports whether a client has connected to this machine's own address although the server announces others: it
+// isLocal reports whether a client has connected to this machine's own address although the server announces others: it
 // belongs to this machine.
-func stays(opts *Options, c *client.Client) bool {
+func isLocal(opts *Options, c *client.Client) bool {
 	at, ok := c.ReachedAt().(*net.TCPAddr)
 	listens := net.ParseIP(opts.Host)
 	everywhere := opts.Host == "" || listens != nil && listens.IsUnspecified()

@@ -27,7 +27,7 @@ func TestClientsAreBalancedOnlyOnRequest(t *testing.T) {
 		if err := s.Start(); err != nil {
 			t.Fatal(err)
 		}
-		if got := s.evensOut(s.opts.Load()); got != want {
+		if got := s.rebalances(s.opts.Load()); got != want {
 			t.Errorf("with %q, the server balances clients: %v", setting, got)
 		}
 	}

@@ -116,7 +116,7 @@ func (s *Server) startGateways(opts *Options) error {
 func (s *Server) reloadGateways(_, _ *Options) { s.gateways.Reload() }
 
 func (s *Server) warnGateways(opts *Options) {
-	s.warnLinks("gateway", gatewayDoor(&opts.Gateway))
+	s.warnLinks("gateway", gatewayLogin(&opts.Gateway))
 }
 
 // gatewayURL is the URL at which other clusters reach this server, "" if there is none.
@@ -150,16 +150,16 @@ func (s *Server) GatewayAddr() net.Addr {
 	return s.gateways.Addr()
 }
 
-// gatewayDoor says which servers may connect from other clusters.
-func gatewayDoor(o *config.Gateway) authn.LinkConfig {
-	door := authn.LinkConfig{Username: o.Username, Password: o.Password, ClosedBy: o.ClosedBy}
+// gatewayLogin says which servers may connect from other clusters.
+func gatewayLogin(o *config.Gateway) authn.LinkConfig {
+	login := authn.LinkConfig{Username: o.Username, Password: o.Password, ClosedBy: o.ClosedBy}
 	for _, r := range o.Remotes {
-		door.URLs = append(door.URLs, r.URLs...)
+		login.URLs = append(login.URLs, r.URLs...)
 	}
 	if t := o.TLS; t != nil {
-		door.VerifyAndMap, door.KnownURLs = t.VerifyAndMap, t.CheckKnownURLs
+		login.VerifyAndMap, login.KnownURLs = t.VerifyAndMap, t.CheckKnownURLs
 	}
-	return door
+	return login
 }
 
 // compileGateways prepares the gateway block.
@@ -182,13 +182,13 @@ func (s *Server) compileGateways(r *rules) error {
 	if before != nil {
 		old = &before.Config
 	}
-	if err := r.secure("gateway", ocsp.Gateway, &cfg.Config, gatewayDoor(o), o.TLS, old); err != nil {
+	if err := r.secure("gateway", ocsp.Gateway, &cfg.Config, gatewayLogin(o), o.TLS, old); err != nil {
 		return err
 	}
 	for _, to := range o.Remotes {
 		one := gateway.Remote{URLs: to.URLs}
 		if to.TLS != nil {
-			tls, err := r.secured(fmt.Sprintf("the tls of gateway %q", to.Name), ocsp.Gateway, to.TLS)
+			tls, err := r.buildTLS(fmt.Sprintf("the tls of gateway %q", to.Name), ocsp.Gateway, to.TLS)
 			if err != nil {
 				return fmt.Errorf("gateway %q: %w", to.Name, err)
 			}

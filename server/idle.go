@@ -66,7 +66,7 @@ func (s *Server) sweep(ctx context.Context) {
 				}
 			})
 			kept = min(kept, parked)
-			if s.alone && now.Sub(released) >= releaseEvery && (slack.much() || parked == before && parked-kept >= releaseAfter) {
+			if s.alone && now.Sub(released) >= releaseEvery && (slack.worthReleasing() || parked == before && parked-kept >= releaseAfter) {
 				debug.FreeOSMemory()
 				released, kept = now, parked
 			}

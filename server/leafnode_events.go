@@ -9,13 +9,13 @@ import (
 	"dunlin/internal/proto/sysapi"
 )
 
-// edge is a connection to a leaf node or hub, as events describe it.
-type edge struct{ *leafnode.Conn }
+// leafEvent is a connection to a leaf node or hub, as events describe it.
+type leafEvent struct{ *leafnode.Conn }
 
-var _ system.Client = edge{}
+var _ system.Client = leafEvent{}
 
 // About implements system.Client.
-func (e edge) About() sysapi.ClientInfo {
+func (e leafEvent) About() sysapi.ClientInfo {
 	d := e.Describe()
 	info := sysapi.ClientInfo{
 		Start: &d.Start, ID: e.ID, Account: d.Account, User: d.User, Name: d.Name, Version: d.Version, RTT: d.RTT, NameTag: d.Account, Kind: sysapi.KindLeafnode,
@@ -27,7 +27,7 @@ func (e edge) About() sysapi.ClientInfo {
 }
 
 // Counts implements system.Client.
-func (e edge) Counts() (sent, received sysapi.MsgBytes) {
+func (e leafEvent) Counts() (sent, received sysapi.MsgBytes) {
 	d := e.Describe()
 	return sysapi.MsgBytes(d.In), sysapi.MsgBytes(d.Out)
 }
@@ -41,7 +41,7 @@ func (m *member) Throttled(acc *account.Account) { (*host)(m).Throttled(acc) }
 // LeafJoined implements leafnode.Server.
 func (m *member) LeafJoined(c *leafnode.Conn) {
 	if m.system != nil {
-		m.system.Connected(edge{c}, c.BelongsTo())
+		m.system.Connected(leafEvent{c}, c.BelongsTo())
 		m.system.LeafConnected(c.BelongsTo())
 	}
 }
@@ -49,6 +49,6 @@ func (m *member) LeafJoined(c *leafnode.Conn) {
 // LeafLeft implements leafnode.Server.
 func (m *member) LeafLeft(c *leafnode.Conn) {
 	if m.system != nil {
-		m.system.Disconnected(edge{c}, c.BelongsTo(), c.ClosedFor())
+		m.system.Disconnected(leafEvent{c}, c.BelongsTo(), c.ClosedFor())
 	}
 }

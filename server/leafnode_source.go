@@ -64,7 +64,7 @@ func (s *source) reportLeafNodes(o *Options, all *sysapi.Varz) {
 		v.Host, v.Port, v.AuthTimeoutSeconds, v.TLSTimeoutSeconds = l.Host, at.Port, l.AuthTimeout.Seconds(), config.DefaultTLSTimeout.Seconds()
 		if l.TLS != nil {
 			v.TLSTimeoutSeconds, v.TLSRequired, v.TLSVerify = l.TLS.Timeout.Seconds(), true, l.TLS.Verify
-			v.TLSOCSPPeerVerify = revocation(l.TLS)
+			v.TLSOCSPPeerVerify = checksRevocation(l.TLS)
 			if cfg := s.leaves.Config(); cfg != nil {
 				v.TLSCertNotAfter = earliestExpiry(cfg.TLS)
 			}

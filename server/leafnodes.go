@@ -22,10 +22,10 @@ var _ leafnode.Server = (*member)(nil)
 
 // Account implements leafnode.Server.
 func (m *member) Account(name string) *account.Account {
-	if a := m.tenants.get(name); a != nil || m.signed.dir == nil {
+	if a := m.tenants.get(name); a != nil || m.operator.dir == nil {
 		return a
 	}
-	if err := m.signed.dir.Load(m.group.Context(), name); err != nil {
+	if err := m.operator.dir.Load(m.group.Context(), name); err != nil {
 		m.log.Warn("The account of a remote is not loaded: " + err.Error())
 	}
 	return m.tenants.get(name)
@@ -148,7 +148,7 @@ func (s *Server) compileLeafNodes(r *rules) error {
 		return fmt.Errorf("leafnodes: %w", err)
 	}
 	if t := o.TLS; t != nil {
-		if cfg.TLS, err = r.secured("leafnodes.tls", ocsp.Leaf, t); err != nil {
+		if cfg.TLS, err = r.buildTLS("leafnodes.tls", ocsp.Leaf, t); err != nil {
 			return fmt.Errorf("leafnodes: %w", err)
 		}
 		if before := s.leaves.Config(); before != nil {
@@ -161,7 +161,7 @@ func (s *Server) compileLeafNodes(r *rules) error {
 		}
 	}
 	for _, to := range o.Remotes {
-		one, err := r.hubOf(to)
+		one, err := r.compileRemote(to)
 		if err != nil {
 			return err
 		}
@@ -193,8 +193,8 @@ func (s *Server) leafAuth(r *rules) (*authn.Authenticator, error) {
 	return a, nil
 }
 
-// hubOf prepares a remote.
-func (r *rules) hubOf(to *config.RemoteLeaf) (leafnode.Remote, error) {
+// compileRemote prepares a remote.
+func (r *rules) compileRemote(to *config.RemoteLeaf) (leafnode.Remote, error) {
 	one := leafnode.Remote{
 		URLs: to.URLs, Account: to.Account, Credentials: to.Credentials, Seed: to.Nkey,
 		Hub: to.Hub, InOrder: to.NoRandomize, DenyImports: to.DenyImports, DenyExports: to.DenyExports,
@@ -210,7 +210,7 @@ func (r *rules) hubOf(to *config.RemoteLeaf) (leafnode.Remote, error) {
 			own = *p.TLS
 		}
 		own.ClientOnly = true
-		cfg, err := r.secured("the tls of a proxy", ocsp.Leaf, &own)
+		cfg, err := r.buildTLS("the tls of a proxy", ocsp.Leaf, &own)
 		if err != nil {
 			return one, fmt.Errorf("the proxy of a remote of leafnodes: %w", err)
 		}
@@ -220,7 +220,7 @@ func (r *rules) hubOf(to *config.RemoteLeaf) (leafnode.Remote, error) {
 	if t := to.TLS; t != nil {
 		own := *t
 		own.ClientOnly = true
-		tls, err := r.secured("the tls of a remote of leafnodes", ocsp.Leaf, &own)
+		tls, err := r.buildTLS("the tls of a remote of leafnodes", ocsp.Leaf, &own)
 		if err != nil {
 			return one, fmt.Errorf("a remote of leafnodes: %w", err)
 		}

@@ -174,7 +174,7 @@ func (h *host) Stalled(*client.Client) { h.totals.stalled.Add(1) }
 
 // LoggedIn implements client.Host.
 func (h *host) LoggedIn(c *client.Client, left *account.Account) {
-	if h.departed.returns(c) {
+	if h.recentMoves.cameBack(c) {
 		c.Keep()
 	}
 	if h.system == nil {
@@ -183,7 +183,7 @@ func (h *host) LoggedIn(c *client.Client, left *account.Account) {
 	if left != nil {
 		h.system.Changed(left)
 	}
-	h.system.Connected(told{c}, c.Account())
+	h.system.Connected(clientEvent{c}, c.Account())
 }
 
 // throttledEvery limits how often an account that exceeds its rate limits is reported.
@@ -223,6 +223,6 @@ func (h *host) Ended(c *client.Client) {
 	}
 	h.closed.Add(snap, subs)
 	if h.system != nil {
-		h.system.Disconnected(told{c}, c.Account(), snap.Reason)
+		h.system.Disconnected(clientEvent{c}, c.Account(), snap.Reason)
 	}
 }

@@ -25,12 +25,12 @@ import (
 
 // mqttPort is the port for MQTT clients.
 type mqttPort struct {
-	on   bool // it is configured; only a restart can change that
-	door atomic.Pointer[mqttDoor]
-	cfg  atomic.Pointer[client.Config]
-	web  atomic.Pointer[client.Config] // of clients over WebSocket
-	at   atomic.Pointer[listening]
-	hubs atomic.Pointer[mqtt.Service] // nil before the start
+	on     bool // it is configured; only a restart can change that
+	policy atomic.Pointer[loginPolicy]
+	cfg    atomic.Pointer[client.Config]
+	web    atomic.Pointer[client.Config] // of clients over WebSocket
+	at     atomic.Pointer[listening]
+	hubs   atomic.Pointer[mqtt.Service] // nil before the start
 }
 
 // listening is an open port.
@@ -39,24 +39,24 @@ type listening struct {
 	done     chan struct{} // closed when nobody is being accepted any more
 }
 
-// mqttDoor is what differs from the port for NATS clients.
-type mqttDoor struct {
-	auth    *authn.Authenticator
-	timeout time.Duration // of a login
-	tls     *tls.Config
-	tlsTime time.Duration
-	pins    tlsconf.Pins
+// loginPolicy is what differs from the port for NATS clients.
+type loginPolicy struct {
+	auth       *authn.Authenticator
+	timeout    time.Duration // of a login
+	tls        *tls.Config
+	tlsTimeout time.Duration
+	pins       tlsconf.Pins
 }
 
 // configure derives the configuration of MQTT clients from that of the others.
 func (p *mqttPort) configure(from *client.Config) {
-	door := p.door.Load()
-	if door == nil {
+	policy := p.policy.Load()
+	if policy == nil {
 		return
 	}
 	cfg := *from
-	cfg.Auth, cfg.AuthTimeout = door.auth, door.timeout
-	cfg.TLS, cfg.TLSTimeout, cfg.PinnedCerts, cfg.TLSRate = door.tls, door.tlsTime, door.pins, nil
+	cfg.Auth, cfg.AuthTimeout = policy.auth, policy.timeout
+	cfg.TLS, cfg.TLSTimeout, cfg.PinnedCerts, cfg.TLSRate = policy.tls, policy.tlsTimeout, policy.pins, nil
 	cfg.ProxyProtocol = false
 	p.cfg.Store(&cfg)
 }
@@ -110,26 +110,26 @@ func (h mqttHost) Service() *mqtt.Service { return h.mqtt.hubs.Load() }
 // compileMQTT prepares the mqtt block.
 func (s *Server) compileMQTT(r *rules) (err error) {
 	o := &r.opts.MQTT
-	door := &mqttDoor{auth: r.auth, timeout: o.AuthTimeout}
-	if own := o.Door(&r.opts.Auth); !reflect.DeepEqual(own, &r.opts.Auth) {
-		if door.auth, err = authn.New(own); err != nil {
+	policy := &loginPolicy{auth: r.auth, timeout: o.AuthTimeout}
+	if own := o.Auth(&r.opts.Auth); !reflect.DeepEqual(own, &r.opts.Auth) {
+		if policy.auth, err = authn.New(own); err != nil {
 			return fmt.Errorf("mqtt: %w", err)
 		}
-		s.identifyBy(door.auth, r)
+		s.identifyBy(policy.auth, r)
 	}
 	if o.TLS != nil {
-		if door.tls, err = r.secured("mqtt.tls", ocsp.Client, o.TLS); err != nil {
+		if policy.tls, err = r.buildTLS("mqtt.tls", ocsp.Client, o.TLS); err != nil {
 			return fmt.Errorf("mqtt: %w", err)
 		}
-		if door.pins, err = tlsconf.ParsePins(o.TLS.PinnedCerts); err != nil {
+		if policy.pins, err = tlsconf.ParsePins(o.TLS.PinnedCerts); err != nil {
 			return fmt.Errorf("mqtt: %w", err)
 		}
-		if old := s.mqtt.door.Load(); old != nil {
-			r.renews("mqtt.tls", o.TLS, old.tls, door.tls)
+		if old := s.mqtt.policy.Load(); old != nil {
+			r.renews("mqtt.tls", o.TLS, old.tls, policy.tls)
 		}
-		door.tlsTime = o.TLS.Timeout
+		policy.tlsTimeout = o.TLS.Timeout
 	}
-	r.then(func() { s.mqtt.door.Store(door) })
+	r.then(func() { s.mqtt.policy.Store(policy) })
 	return nil
 }
 
@@ -157,7 +157,7 @@ func (s *Server) bindMQTT(opts *Options) error {
 func (s *Server) listenMQTT(opts *Options) error {
 	o := &opts.MQTT
 	s.mqtt.hubs.Store(mqtt.NewService(s.group, s.log, routewire.Hash(s.id), mqtt.Options{
-		Replicas: o.Replicas, SessionExpiry: o.SessionExpiry, Version: "dunlin version " + version.Dunlin, Start: s.start, Last: s.lastStored,
+		Replicas: o.Replicas, SessionExpiry: o.SessionExpiry, Version: "dunlin version " + version.Dunlin, Start: s.start, Last: s.lastSequence,
 	}))
 	if e := s.streams.engine.Load(); e != nil {
 		for _, a := range s.tenants.all() {
@@ -184,8 +184,8 @@ func (s *Server) listenMQTT(opts *Options) error {
 	return nil
 }
 
-// lastStored is the sequence of the newest message of a stream, if this server knows it without asking others.
-func (s *Server) lastStored(account, stream string) (seq uint64, ok bool) {
+// lastSequence is the sequence of the newest message of a stream, if this server knows it without asking others.
+func (s *Server) lastSequence(account, stream string) (seq uint64, ok bool) {
 	if e := s.streams.engine.Load(); e != nil {
 		return e.Last(account, stream)
 	}
@@ -227,6 +227,6 @@ func (s *source) reportMQTT(opts *Options, v *sysapi.Varz) {
 	if o.TLS != nil {
 		v.MQTT.TLSTimeout = o.TLS.Timeout.Seconds()
 		v.MQTT.TLSMap, v.MQTT.TLSPinnedCerts = o.TLS.VerifyAndMap, o.TLS.PinnedCerts
-		v.MQTT.TLSOCSPPeerVerify = revocation(o.TLS)
+		v.MQTT.TLSOCSPPeerVerify = checksRevocation(o.TLS)
 	}
 }

@@ -11,9 +11,9 @@ import (
 	"dunlin/internal/proto/sysapi"
 )
 
-// secured creates the TLS configuration of a block, with OCSP staples and the revocation check of the other side's
+// buildTLS creates the TLS configuration of a block, with OCSP staples and the revocation check of the other side's
 // certificates.
-func (r *rules) secured(block string, kind ocsp.Kind, o *TLS) (*tls.Config, error) {
+func (r *rules) buildTLS(block string, kind ocsp.Kind, o *TLS) (*tls.Config, error) {
 	cfg, err := tlsconf.Build(o)
 	if err == nil {
 		r.ocsp.Secure(block, kind, o, cfg)
@@ -54,11 +54,11 @@ func (r *refusals) LinkInvalid(peer, link *x509.Certificate, why string) {
 	}
 }
 
-// revocation reports whether the certificates of clients are checked at a listener.
-func revocation(t *TLS) bool { return t != nil && t.AskRevoked && (t.Verify || t.VerifyAndMap) }
+// checksRevocation reports whether the certificates of clients are checked at a listener.
+func checksRevocation(t *TLS) bool { return t != nil && t.AskRevoked && (t.Verify || t.VerifyAndMap) }
 
 func (s *source) reportOCSP(opts *Options, v *sysapi.Varz) {
-	v.TLSOCSPPeerVerify = revocation(opts.TLS)
+	v.TLSOCSPPeerVerify = checksRevocation(opts.TLS)
 	if opts.OCSPCache.Off {
 		return
 	}

@@ -15,14 +15,14 @@ import (
 	"dunlin/internal/peer/conn"
 )
 
-// browsers are the clients behind the pages of the dashboard. They speak WebSocket on the monitoring port, and log in
+// dashboardLogin are the clients behind the pages of the dashboard. They speak WebSocket on the monitoring port, and log in
 // like any other client. Anybody who can reach that port may only be trusted with figures. So if clients need no login,
 // only browsers on this machine get in without one, if anonymous_dashboard allows it. A proxy on this machine looks
 // like such a browser, unless it names the client.
-type browsers struct {
-	auth atomic.Pointer[authn.Authenticator] // refuses clients without credentials
-	near atomic.Pointer[client.Config]       // for browsers on this machine
-	far  atomic.Pointer[client.Config]
+type dashboardLogin struct {
+	auth   atomic.Pointer[authn.Authenticator] // refuses clients without credentials
+	local  atomic.Pointer[client.Config]       // for browsers on this machine
+	remote atomic.Pointer[client.Config]
 }
 
 // compilePages prepares the login of pages.
@@ -36,10 +36,10 @@ func (s *Server) compilePages(r *rules) error {
 		}
 		s.identifyBy(a, r)
 		if r.opts.Operator.On() {
-			a.UseJWTs(s.signed.dir, "") // no default_sentinel
+			a.UseJWTs(s.operator.dir, "") // no default_sentinel
 		}
 	}
-	r.then(func() { s.browsers.auth.Store(a) })
+	r.then(func() { s.dashboard.auth.Store(a) })
 	return nil
 }
 
@@ -51,10 +51,10 @@ func (s *Server) configurePages(cfg *client.Config) {
 	i := &near.Info
 	i.TLSRequired, i.TLSAvailable, i.TLSVerify, i.ConnectURLs, i.WSConnectURLs = false, false, false, nil, nil
 	far := near
-	far.Auth = s.browsers.auth.Load()
+	far.Auth = s.dashboard.auth.Load()
 	far.Info.AuthRequired = far.Auth.Required()
-	s.browsers.near.Store(&near)
-	s.browsers.far.Store(&far)
+	s.dashboard.local.Store(&near)
+	s.dashboard.remote.Store(&far)
 }
 
 // pageHost is the server as a page uses it.
@@ -65,30 +65,30 @@ type pageHost struct {
 
 func (h pageHost) Config() *client.Config { return h.config.Load() }
 
-// pageDoor says how the page that sends a request may log in, or returns the reason why it may not.
-func (s *Server) pageDoor(r *http.Request) (dashboard.Door, error) {
-	opts, door := s.opts.Load(), dashboard.Door{SystemAccount: (*source)(s).SystemAccount()}
+// pageLogin says how the page that sends a request may log in, or returns the reason why it may not.
+func (s *Server) pageLogin(r *http.Request) (dashboard.LoginPolicy, error) {
+	opts, login := s.opts.Load(), dashboard.LoginPolicy{SystemAccount: (*source)(s).SystemAccount()}
 	at, err := netip.ParseAddrPort(r.RemoteAddr)
 	near := err == nil && at.Addr().Unmap().IsLoopback()
 	switch {
 	case !s.serving():
-		return door, errors.New("the server is about to shut down")
+		return login, errors.New("the server is about to shut down")
 	case opts.Auth.VerifyAndMap || opts.TLS != nil && (opts.TLS.Verify || opts.TLS.VerifyAndMap):
-		return door, errors.New("clients of this server log in with a certificate, which the monitoring port does not ask for")
+		return login, errors.New("clients of this server log in with a certificate, which the monitoring port does not ask for")
 	case opts.TLS != nil && !opts.AllowNonTLS && r.TLS == nil && !near:
-		return door, errors.New("clients of this server need TLS; open the dashboard by https_port, or on the machine of the server")
+		return login, errors.New("clients of this server need TLS; open the dashboard by https_port, or on the machine of the server")
 	}
-	auth := s.browsers.near.Load().Auth
-	door.Anonymous = opts.AnonymousDashboard && near && !opts.DontListen && ownHost(r) && (!auth.Required() || auth.NoAuthUser() != "" || opts.Auth.OpenToRest)
-	if !door.Anonymous && !s.browsers.auth.Load().Required() {
-		return door, errors.New("this server has no users; configure some, or set anonymous_dashboard and open the dashboard at 127.0.0.1 on the machine of the server")
+	auth := s.dashboard.local.Load().Auth
+	login.Anonymous = opts.AnonymousDashboard && near && !opts.DontListen && addressedDirectly(r) && (!auth.Required() || auth.NoAuthUser() != "" || opts.Auth.OpenToRest)
+	if !login.Anonymous && !s.dashboard.auth.Load().Required() {
+		return login, errors.New("this server has no users; configure some, or set anonymous_dashboard and open the dashboard at 127.0.0.1 on the machine of the server")
 	}
-	return door, nil
+	return login, nil
 }
 
-// ownHost reports whether a browser has addressed this machine by its address, and not through a proxy. A page of
+// addressedDirectly reports whether a browser has addressed this machine by its address, and not through a proxy. A page of
 // another site could make its own host name resolve to this machine, and would otherwise be let in.
-func ownHost(r *http.Request) bool {
+func addressedDirectly(r *http.Request) bool {
 	host, _, err := net.SplitHostPort(r.Host)
 	if err != nil {
 		host = r.Host
@@ -98,7 +98,7 @@ func ownHost(r *http.Request) bool {
 }
 
 // connectPage turns a page that requests WebSocket into a client.
-func (s *Server) connectPage(w http.ResponseWriter, r *http.Request, door dashboard.Door) {
+func (s *Server) connectPage(w http.ResponseWriter, r *http.Request, login dashboard.LoginPolicy) {
 	u := &conn.Upgrades{Rules: &websocket.Rules{Secure: r.TLS != nil, SameOrigin: true}}
 	head, err := httputil.DumpRequest(r, false)
 	var request *websocket.Request
@@ -125,9 +125,9 @@ func (s *Server) connectPage(w http.ResponseWriter, r *http.Request, door dashbo
 		s.log.Debug("A page of the dashboard has gone", "from", r.RemoteAddr, "error", err)
 		return
 	}
-	config := &s.browsers.far
-	if door.Anonymous {
-		config = &s.browsers.near
+	config := &s.dashboard.remote
+	if login.Anonymous {
+		config = &s.dashboard.local
 	}
 	c := client.New(ws.Conn, s.clients.nextID(), client.WebSocket, pageHost{(*host)(s), config}, s.group, &s.limits)
 	c.Use(ws, client.Cookies{})

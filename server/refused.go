@@ -15,36 +15,36 @@ import (
 // max_connections allows, and never more than refusedMax.
 const refusedShare, refusedMax = 10, 5000
 
-// refused contains addresses whose logins have recently been refused. Its lock is needed for each refused login.
-type refused struct {
+// loginDelays contains addresses whose logins have recently been refused. Its lock is needed for each refused login.
+type loginDelays struct {
 	mu     sync.Mutex
 	delays logins.Delays
 }
 
-// refuse counts a refused login, and returns how long to delay the response. Clients within this process have no
+// delayRefusal counts a refused login, and returns how long to delay the response. Clients within this process have no
 // address.
-func (s *Server) refuse(from netip.Addr) time.Duration {
+func (s *Server) delayRefusal(from netip.Addr) time.Duration {
 	s.totals.authFailures.Add(1)
 	if !from.IsValid() || s.LameDuck() {
 		return 0
 	}
-	most := min(maxConns(s.opts.Load().MaxConn)/refusedShare, refusedMax)
-	s.refused.mu.Lock()
-	defer s.refused.mu.Unlock()
-	return s.refused.delays.Refused(time.Now(), from, most)
+	limit := min(maxConns(s.opts.Load().MaxConn)/refusedShare, refusedMax)
+	s.loginDelays.mu.Lock()
+	defer s.loginDelays.mu.Unlock()
+	return s.loginDelays.delays.Refused(time.Now(), from, limit)
 }
 
 // AuthFailed implements client.Host.
 func (h *host) AuthFailed(c *client.Client, reason sysapi.CloseReason, why string) time.Duration {
 	if h.system != nil {
-		h.system.Refused(told{c}, c.Account(), reason, why)
+		h.system.Refused(clientEvent{c}, c.Account(), reason, why)
 	}
 	from, _ := netip.ParseAddr(c.IP())
-	return (*Server)(h).refuse(from)
+	return (*Server)(h).delayRefusal(from)
 }
 
 // Refused implements leafnode.Server.
 func (m *member) Refused(c *leafnode.Conn) time.Duration {
 	from, _ := netip.ParseAddrPort(c.Address())
-	return (*Server)(m).refuse(from.Addr())
+	return (*Server)(m).delayRefusal(from.Addr())
 }

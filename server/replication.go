@@ -53,13 +53,15 @@ func (s *Server) members(o *Options) *jetstream.Members {
 			}
 			return list
 		},
-		Reaches: reaches, Leaving: s.leadsNothing,
+		Reaches: reaches, Leaving: s.avoidsLeadership,
 	}
 }
 
-// leadsNothing reports whether other servers should lead the streams, because this one is about to end, or cannot reach
+// avoidsLeadership reports whether other servers should lead the streams, because this one is about to end, or cannot reach
 // its hub.
-func (s *Server) leadsNothing() bool { return s.LameDuck() || s.leaves != nil && s.leaves.HubAway() }
+func (s *Server) avoidsLeadership() bool {
+	return s.LameDuck() || s.leaves != nil && s.leaves.HubAway()
+}
 
 // reaches reports whether another server of the cluster receives what clients of an account publish to a subject.
 func reaches(server string, acc *account.Account, subj []byte) bool {
@@ -179,7 +181,7 @@ func (s *Server) newReplication(node uint64, about func(*replication.Hello), o r
 		opts := s.opts.Load()
 		h := replication.Hello{
 			Node: node, Start: start, ID: s.id, Name: opts.ServerName, Cluster: s.clusterOfStreams(), Tags: opts.Tags,
-			Now: time.Now().UnixNano(), Leaving: s.leadsNothing(),
+			Now: time.Now().UnixNano(), Leaving: s.avoidsLeadership(),
 		}
 		about(&h)
 		return h

@@ -64,7 +64,7 @@ func (s *Server) compile(opts *Options) (*rules, error) {
 	r := &rules{opts: opts, ocsp: s.ocsp.Plan(ocspConfig(opts))}
 	var err error
 	if opts.TLS != nil {
-		if r.tls, err = r.secured("tls", ocsp.Client, opts.TLS); err != nil {
+		if r.tls, err = r.buildTLS("tls", ocsp.Client, opts.TLS); err != nil {
 			return nil, err
 		}
 		if cfg := s.cfg.Load(); cfg != nil {
@@ -112,7 +112,7 @@ func (s *Server) identifyBy(a *authn.Authenticator, r *rules) {
 	}
 	a.UseCertificates(certified(r.opts)...)
 	if r.opts.Operator.On() {
-		a.UseJWTs(s.signed.dir, r.opts.Operator.Sentinel)
+		a.UseJWTs(s.operator.dir, r.opts.Operator.Sentinel)
 	}
 }
 
@@ -230,7 +230,7 @@ func (s *Server) commit(r *rules) {
 		s.commitAccount(&r.accounts[i])
 		names[r.accounts[i].name] = true
 	}
-	for _, id := range s.signed.loaded() {
+	for _, id := range s.operator.loaded() {
 		names[id] = true
 		if a := s.tenants.get(id); a != nil && !a.IsSystem {
 			a.SetRates(r.opts.RateLimits)

@@ -44,32 +44,32 @@ type Server struct {
 	log    *slog.Logger
 	group  *task.Group
 
-	opts      atomic.Pointer[Options]
-	cfg       atomic.Pointer[client.Config]
-	limits    atomic.Pointer[conn.Limits]
-	tenants   tenants
-	signed    signed // accounts of operator mode
-	meters    meters
-	distant   *latency.Exchange // nil without other servers or without a system account
-	clients   clientTable
-	totals    totals
-	evens     atomic.Bool // balances clients with other servers in the cluster
-	departed  departed
-	refused   refused
-	closed    *monitor.Ring
-	pages     *monitor.Handler
-	system    *system.System // nil without a system account
-	reload    func() error   // reads the configuration again; nil if that is not possible
-	web       web
-	browsers  browsers
-	cluster   *cluster.Cluster  // nil if there is none
-	gateways  *gateway.Gateways // nil without other clusters
-	leaves    *leafnode.Nodes   // nil without leaf nodes and hubs
-	streams   streams
-	mqtt      mqttPort
-	webSocket webSocket
-	parker    atomic.Pointer[netx.Parker]
-	started   int // number of started subsystems; used by Start, then by Shutdown
+	opts        atomic.Pointer[Options]
+	cfg         atomic.Pointer[client.Config]
+	limits      atomic.Pointer[conn.Limits]
+	tenants     tenants
+	operator    operatorMode // accounts of operator mode
+	meters      meters
+	distant     *latency.Exchange // nil without other servers or without a system account
+	clients     clientTable
+	totals      totals
+	rebalancing atomic.Bool // balances clients with other servers in the cluster
+	recentMoves recentMoves
+	loginDelays loginDelays
+	closed      *monitor.Ring
+	pages       *monitor.Handler
+	system      *system.System // nil without a system account
+	reload      func() error   // reads the configuration again; nil if that is not possible
+	web         web
+	dashboard   dashboardLogin
+	cluster     *cluster.Cluster  // nil if there is none
+	gateways    *gateway.Gateways // nil without other clusters
+	leaves      *leafnode.Nodes   // nil without leaf nodes and hubs
+	streams     streams
+	mqtt        mqttPort
+	webSocket   webSocket
+	parker      atomic.Pointer[netx.Parker]
+	started     int // number of started subsystems; used by Start, then by Shutdown
 
 	life     sync.Mutex // guards the following fields
 	phase    phase
@@ -149,7 +149,7 @@ func New(opts *Options, more ...Option) (*Server, error) {
 	s.tenants.tracer = s.tracer()
 	s.initDistant(opts)
 	s.closed = monitor.NewRing(opts.MaxClosedClients)
-	if err := s.initSigned(opts); err != nil {
+	if err := s.initOperator(opts); err != nil {
 		return nil, err
 	}
 	rules, err := s.compile(opts)

@@ -20,8 +20,8 @@ import (
 	"dunlin/internal/proto/sysapi"
 )
 
-// signed are the accounts of operator mode.
-type signed struct {
+// operatorMode are the accounts of operator mode.
+type operatorMode struct {
 	dir *directory.Directory // nil without an operator
 
 	mu     sync.RWMutex
@@ -29,21 +29,21 @@ type signed struct {
 	timers map[string]*time.Timer    // for when a token of an import expires
 }
 
-func (g *signed) loaded() []string {
+func (g *operatorMode) loaded() []string {
 	if g.dir == nil {
 		return nil
 	}
 	return g.dir.Loaded()
 }
 
-func (g *signed) get(id string) *config.Signed {
+func (g *operatorMode) get(id string) *config.Signed {
 	g.mu.RLock()
 	defer g.mu.RUnlock()
 	return g.byID[id]
 }
 
-// initSigned prepares operator mode, if the options ask for it.
-func (s *Server) initSigned(opts *Options) error {
+// initOperator prepares operator mode, if the options ask for it.
+func (s *Server) initOperator(opts *Options) error {
 	if !opts.Operator.On() {
 		return nil
 	}
@@ -51,18 +51,18 @@ func (s *Server) initSigned(opts *Options) error {
 	if err != nil {
 		return err
 	}
-	s.signed.byID, s.signed.timers = make(map[string]*config.Signed), make(map[string]*time.Timer)
-	s.signed.dir = directory.New(c, (*signedHost)(s), s.group, s.log)
-	s.tenants.loader = s.signed.dir
+	s.operator.byID, s.operator.timers = make(map[string]*config.Signed), make(map[string]*time.Timer)
+	s.operator.dir = directory.New(c, (*operatorHost)(s), s.group, s.log)
+	s.tenants.loader = s.operator.dir
 	return nil
 }
 
 // claims is the part of operator mode that the system account serves.
 func (s *Server) claims() system.Claims {
-	if s.signed.dir == nil {
+	if s.operator.dir == nil {
 		return nil
 	}
-	return s.signed.dir
+	return s.operator.dir
 }
 
 func (s *Server) directoryConfig(opts *Options) (c directory.Config, err error) {
@@ -135,15 +135,15 @@ func (s *Server) resolver(o *config.Operator, trust *claims.Trust) (resolver.Res
 // cacheMax is the number of accounts in a cache that sets no limit.
 const cacheMax = 1000
 
-// startSigned loads the system account, whose users must be able to log in even when nobody else can.
-func (s *Server) startSigned(opts *Options) error {
-	s.group.Go("drop unused accounts", func(ctx context.Context) { s.signed.dir.Sweep(ctx, s.accountUsed) })
-	s.group.Go("retry accounts of other servers", func(ctx context.Context) { s.signed.dir.Retry(ctx, s.peersWant) })
+// startOperator loads the system account, whose users must be able to log in even when nobody else can.
+func (s *Server) startOperator(opts *Options) error {
+	s.group.Go("drop unused accounts", func(ctx context.Context) { s.operator.dir.Sweep(ctx, s.accountUsed) })
+	s.group.Go("retry accounts of other servers", func(ctx context.Context) { s.operator.dir.Retry(ctx, s.peersWant) })
 	s.group.Go("verify accounts", s.verifyPreload)
 	if opts.Operator.Resolver.Type == config.ResolverNone || opts.SystemAccount == "" || opts.SystemAccount == account.System {
 		return nil
 	}
-	if err := s.signed.dir.Load(s.group.Context(), opts.SystemAccount); err != nil {
+	if err := s.operator.dir.Load(s.group.Context(), opts.SystemAccount); err != nil {
 		s.log.Warn("The JWT of the system account is missing, and none of its users can log in: " + err.Error())
 	}
 	return nil
@@ -151,7 +151,7 @@ func (s *Server) startSigned(opts *Options) error {
 
 // accountUsed reports whether an account has to stay loaded.
 func (s *Server) accountUsed(id string) bool {
-	if c := s.signed.dir.Current(id); c != nil && c.Authorization.IsEnabled() {
+	if c := s.operator.dir.Current(id); c != nil && c.Authorization.IsEnabled() {
 		return true // its service may have let in users of other accounts
 	}
 	a := s.tenants.get(id)
@@ -175,21 +175,21 @@ func (s *Server) verifyPreload(ctx context.Context) {
 	}
 }
 
-func (s *Server) warnSigned(opts *Options) {
+func (s *Server) warnOperator(opts *Options) {
 	if opts.Operator.Resolver.Type == config.ResolverNone {
 		s.log.Warn("There are trusted_keys and no resolver: no account is known, and users cannot log in")
 	}
 }
 
-// loadSigned loads the accounts of operator mode that have streams, in parallel.
-func (s *Server) loadSigned(ids []string) {
-	if s.signed.dir == nil {
+// loadAccounts loads the accounts of operator mode that have streams, in parallel.
+func (s *Server) loadAccounts(ids []string) {
+	if s.operator.dir == nil {
 		return
 	}
 	loads := s.group.Child("accounts with streams")
 	for _, id := range ids {
 		loads.Go("load", func(ctx context.Context) {
-			if err := s.signed.dir.Load(ctx, id); err != nil {
+			if err := s.operator.dir.Load(ctx, id); err != nil {
 				s.log.Warn("The streams of an account are not served: " + err.Error())
 			}
 		})
@@ -198,31 +198,31 @@ func (s *Server) loadSigned(ids []string) {
 	loads.Close()
 }
 
-// reloadSigned applies changed JWTs, and other changes that affect all accounts.
-func (s *Server) reloadSigned(_, opts *Options) {
+// reloadOperator applies changed JWTs, and other changes that affect all accounts.
+func (s *Server) reloadOperator(_, opts *Options) {
 	c, err := s.directoryConfig(opts)
 	if err != nil { // Validate has read the same
 		s.log.Error("Cannot apply the new configuration of operator mode: " + err.Error())
 		return
 	}
-	s.signed.dir.Configure(s.group.Context(), c)
+	s.operator.dir.Configure(s.group.Context(), c)
 	if s.leaves != nil { // they were reloaded with the old accounts; clients are next
 		s.leaves.Judge()
 	}
 }
 
-func (s *Server) stopSigned() {
-	s.signed.mu.Lock()
-	for _, t := range s.signed.timers {
+func (s *Server) stopOperator() {
+	s.operator.mu.Lock()
+	for _, t := range s.operator.timers {
 		t.Stop()
 	}
-	s.signed.mu.Unlock()
-	s.signed.dir.Close()
+	s.operator.mu.Unlock()
+	s.operator.dir.Close()
 	disk.CloseIdle()
 }
 
-func (s *source) reportSigned(opts *Options, v *sysapi.Varz) {
-	v.PinnedAccountFails, v.OperatorJWTs = s.signed.dir.Unpinned(), opts.Operator.JWTs
+func (s *source) reportOperator(opts *Options, v *sysapi.Varz) {
+	v.PinnedAccountFails, v.OperatorJWTs = s.operator.dir.Unpinned(), opts.Operator.JWTs
 	for _, text := range v.OperatorJWTs {
 		if c, err := jwt.DecodeOperatorClaims(text); err == nil { // the options have been checked
 			v.Operators = append(v.Operators, c)
@@ -230,23 +230,23 @@ func (s *source) reportSigned(opts *Options, v *sysapi.Varz) {
 	}
 }
 
-// signedHost puts accounts of operator mode in force.
-type signedHost Server
+// operatorHost puts accounts of operator mode in force.
+type operatorHost Server
 
-var _ directory.Host = (*signedHost)(nil)
+var _ directory.Host = (*operatorHost)(nil)
 
 // Apply implements directory.Host.
-func (h *signedHost) Apply(ids []string) {
+func (h *operatorHost) Apply(ids []string) {
 	s, o, now := (*Server)(h), h.opts.Load(), time.Now()
 	var rules []accountRules
 	fresh := make(map[string]bool)
 	for _, id := range ids {
-		c := h.signed.dir.Describe(id)
+		c := h.operator.dir.Describe(id)
 		if c == nil {
 			s.withdraw(id)
 			continue
 		}
-		a := config.ReadSigned(c, h.signed.dir.Describe, now)
+		a := config.ReadSigned(c, h.operator.dir.Describe, now)
 		for _, why := range a.Refused {
 			s.log.Warn(fmt.Sprintf("Account %s (%q): %s", id, c.Name, why))
 		}
@@ -255,8 +255,8 @@ func (h *signedHost) Apply(ids []string) {
 			s.log.Error(fmt.Sprintf("Account %s (%q) has no mappings: %v", id, c.Name, err))
 		}
 		ar.title = c.Name
-		fresh[id] = s.signed.get(id) == nil
-		s.signed.keep(id, a, func() { s.group.Run(func() { h.signed.dir.Again([]string{id}) }) })
+		fresh[id] = s.operator.get(id) == nil
+		s.operator.record(id, a, func() { s.group.Run(func() { h.operator.dir.Again([]string{id}) }) })
 		rules = append(rules, ar)
 	}
 	for i := range rules {
@@ -276,8 +276,8 @@ func (h *signedHost) Apply(ids []string) {
 	}
 }
 
-// keep records that a is in force, and arranges for expired to be called when the token of an import expires.
-func (g *signed) keep(id string, a *config.Signed, expired func()) {
+// record records that a is in force, and arranges for expired to be called when the token of an import expires.
+func (g *operatorMode) record(id string, a *config.Signed, expired func()) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if t := g.timers[id]; t != nil {
@@ -295,7 +295,7 @@ func (g *signed) keep(id string, a *config.Signed, expired func()) {
 
 // withdraw takes an account out of force. Changed closes its clients.
 func (s *Server) withdraw(id string) {
-	s.signed.keep(id, nil, nil)
+	s.operator.record(id, nil, nil)
 	a := s.tenants.get(id)
 	if a == nil || a.IsSystem {
 		return
@@ -307,7 +307,7 @@ func (s *Server) withdraw(id string) {
 }
 
 // Changed implements directory.Host.
-func (h *signedHost) Changed(ids []string) {
+func (h *operatorHost) Changed(ids []string) {
 	affected := make(map[string]bool, len(ids))
 	for _, id := range ids {
 		affected[id] = true

@@ -23,7 +23,7 @@ const streamsWait = 500 * time.Millisecond
 
 // Loaded implements directory.Host. An account with streams is ready once all servers that keep streams subscribe to
 // its API calls, otherwise the first of them would be lost.
-func (h *signedHost) Loaded(ctx context.Context, id string) {
+func (h *operatorHost) Loaded(ctx context.Context, id string) {
 	e, a := h.streams.engine.Load(), h.tenants.get(id)
 	if e == nil || a == nil || a.Streams() == nil || e.Others() == 0 {
 		return

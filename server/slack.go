@@ -24,8 +24,8 @@ func newSlack() *slack {
 	}}
 }
 
-// much reports whether there is enough to give back. It is called once per sweep.
-func (s *slack) much() bool {
+// worthReleasing reports whether there is enough to give back. It is called once per sweep.
+func (s *slack) worthReleasing() bool {
 	metrics.Read(s.samples[:])
 	var v [len(s.samples)]uint64
 	for i := range s.samples {

@@ -178,7 +178,7 @@ func (s *source) reportClients(o *Options, v *sysapi.Varz) {
 	v.Connections, v.TotalConnections = len(list), t.connections.Load()
 	v.InClientMsgs, v.InClientBytes, v.OutClientMsgs, v.OutClientBytes = in.Msgs, in.Bytes, out.Msgs, out.Bytes
 	v.StalledClients, v.RefusedLogins = t.stalled.Load(), t.authFailures.Load()
-	v.MovedClients, v.EvensOut, v.NearlyFull = t.moved.Load(), s.evens.Load(), nearlyFull(len(list), o)
+	v.MovedClients, v.EvensOut, v.NearlyFull = t.moved.Load(), s.rebalancing.Load(), nearlyFull(len(list), o)
 	v.AuthCallouts, v.AuthCalloutWait = s.asker.Totals()
 	v.SlowConsumerStats.Clients, v.StaleStats.Clients = addTotals(v, in, out, &t.slow, &t.stale)
 }

@@ -65,10 +65,10 @@ func (s *Server) startStreams(opts *Options) error {
 	if n := e.Neighbour(); n != nil && opts.Streams.Elsewhere == "" && n.Domain != opts.Streams.Domain {
 		(*member)(s).StreamsAt(n.Name, n.Domain) // it was there when this server ended
 	} else {
-		s.besides(e, opts)
+		s.yieldAPI(e, opts)
 	}
 	s.replicate(e)
-	s.loadSigned(e.Accounts())
+	s.loadAccounts(e.Accounts())
 	if err := s.shareStreams(e, opts); err != nil {
 		return err
 	}
@@ -119,7 +119,7 @@ func (s *Server) reloadStreams(_, opts *Options) {
 		s.refreshInfo()
 	default:
 		e.SetLimits(streamBounds(opts))
-		s.besides(e, opts)
+		s.yieldAPI(e, opts)
 		err = s.shareStreams(e, opts)
 	}
 	if err != nil {
@@ -168,16 +168,16 @@ func streamBounds(o *Options) jetstream.Limits {
 // ownMemory is how much memory the process may use: the limit of its container or of the Go runtime, or everything that
 // the machine has. 0 means unknown.
 func ownMemory() int64 {
-	most := debug.SetMemoryLimit(-1)
+	limit := debug.SetMemoryLimit(-1)
 	for _, of := range []func() (uint64, error){memlimit.FromCgroup, memlimit.FromSystem} {
-		if n, err := of(); err == nil && n > 0 && n < uint64(most) {
-			most = int64(n)
+		if n, err := of(); err == nil && n > 0 && n < uint64(limit) {
+			limit = int64(n)
 		}
 	}
-	if most == math.MaxInt64 {
+	if limit == math.MaxInt64 {
 		return 0
 	}
-	return most
+	return limit
 }
 
 func hasFiles(dir string) bool {

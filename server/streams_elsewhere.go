@@ -12,8 +12,8 @@ import (
 	"dunlin/internal/proto/subject"
 )
 
-// besides leaves API calls without a domain to a nats-server of the cluster that has streams, if there is one.
-func (s *Server) besides(e *jetstream.Engine, o *Options) {
+// yieldAPI leaves API calls without a domain to a nats-server of the cluster that has streams, if there is one.
+func (s *Server) yieldAPI(e *jetstream.Engine, o *Options) {
 	if !o.Streams.Beside() {
 		e.Beside(nil)
 		if s.streams.beside.Swap(false) {

@@ -36,14 +36,14 @@ func (s *Server) subsystems() []subsystem {
 			leave: s.cluster.LameDuck, stop: s.cluster.Stop, report: src.reportCluster},
 		{off: s.leaves == nil, compile: s.compileLeafNodes, start: s.startLeafNodes, reload: s.reloadLeafNodes,
 			leave: s.leaves.LameDuck, stop: s.leaves.Stop, report: src.reportLeafNodes},
-		{off: s.signed.dir == nil, warn: s.warnSigned, start: s.startSigned, reload: s.reloadSigned, stop: s.stopSigned, report: src.reportSigned},
+		{off: s.operator.dir == nil, warn: s.warnOperator, start: s.startOperator, reload: s.reloadOperator, stop: s.stopOperator, report: src.reportOperator},
 		{stop: s.asker.Close},
 		{reload: s.reloadClients, stop: s.clients.closeAll, report: src.reportClients},
 		{off: s.system == nil, start: s.startSystem, reload: s.reloadSystem, leave: s.system.LameDuck, stop: s.system.Stop},
 		{start: s.startStreams, reload: s.reloadStreams, leave: s.leaveStreams, stop: s.stopStreams, report: src.reportStreams},
 		{off: !s.mqtt.on, compile: s.compileMQTT, warn: s.warnMQTT, start: s.listenMQTT, leave: s.stopMQTT, stop: s.endMQTT, report: src.reportMQTT},
 		{start: s.listen, leave: s.stopListening, stop: s.stopListening},
-		{off: s.cluster == nil || s.system == nil, start: s.startEvening},
+		{off: s.cluster == nil || s.system == nil, start: s.startRebalancer},
 		{start: s.serveWebSocket, leave: s.stopWebSocket, stop: s.stopWebSocket},
 	}, func(p subsystem) bool { return p.off })
 }

@@ -42,8 +42,8 @@ func (s *Server) initPages(opts *Options) {
 			Gather: func(ctx context.Context, r ...system.Request) ([]system.Answers, error) {
 				return s.system.Gather(ctx, r...)
 			},
-			History: func() *history.Report { return s.system.History() },
-			Door:    s.pageDoor, Connect: s.connectPage,
+			History:     func() *history.Report { return s.system.History() },
+			LoginPolicy: s.pageLogin, Connect: s.connectPage,
 		})
 	}
 	s.pages = monitor.New(pages)
@@ -209,18 +209,18 @@ func (h *systemHost) LameDuck(id uint64) error {
 	return nil
 }
 
-// told describes a client in events.
-type told struct{ *client.Client }
+// clientEvent describes a client in events.
+type clientEvent struct{ *client.Client }
 
 // About implements system.Client.
-func (t told) About() sysapi.ClientInfo {
+func (t clientEvent) About() sysapi.ClientInfo {
 	info := t.Info(broker.Full)
 	info.Server, info.Cluster, info.Alternates = "", "", nil // the event already contains its server
 	return info
 }
 
 // Counts implements system.Client.
-func (t told) Counts() (sent, received sysapi.MsgBytes) {
+func (t clientEvent) Counts() (sent, received sysapi.MsgBytes) {
 	sent.Msgs, sent.Bytes = t.In()
 	out, _ := t.Out()
 	return sent, sysapi.MsgBytes{Msgs: out.Msgs, Bytes: out.Bytes}

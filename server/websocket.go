@@ -93,7 +93,7 @@ func (s *Server) compileWebSocket(r *rules) error {
 	auth.VerifyAndMap = false
 	if o.TLS != nil {
 		var err error
-		if u.TLS, err = r.secured("websocket.tls", ocsp.Client, o.TLS); err != nil {
+		if u.TLS, err = r.buildTLS("websocket.tls", ocsp.Client, o.TLS); err != nil {
 			return fmt.Errorf("websocket: %w", err)
 		}
 		if old := s.webSocket.upgrades.Load(); old != nil {
@@ -237,13 +237,13 @@ func (s *Server) stopWebSocket() {
 
 // upgrade turns nc into a WebSocket connection, and passes it to the part of the server that serves its path.
 func (s *Server) upgrade(ctx context.Context, nc net.Conn) {
-	if serve := s.upgraded(ctx, nc); serve != nil {
+	if serve := s.handshake(ctx, nc); serve != nil {
 		serve()
 	}
 }
 
-// upgraded returns the function that serves nc, nil if it was refused.
-func (s *Server) upgraded(ctx context.Context, nc net.Conn) (serve func()) {
+// handshake returns the function that serves nc, nil if it was refused.
+func (s *Server) handshake(ctx context.Context, nc net.Conn) (serve func()) {
 	defer s.clients.arrived()
 	w, err := s.webSocket.upgrades.Load().Asked(ctx, nc)
 	if err != nil {
@@ -326,7 +326,7 @@ func (s *source) reportWebSocket(opts *Options, v *sysapi.Varz) {
 	})
 	if o.TLS != nil {
 		w.TLSMap, w.TLSPinnedCerts = o.TLS.VerifyAndMap, o.TLS.PinnedCerts
-		w.TLSOCSPPeerVerify = revocation(o.TLS)
+		w.TLSOCSPPeerVerify = checksRevocation(o.TLS)
 		w.TLSCertNotAfter = earliestExpiry(s.webSocket.upgrades.Load().TLS)
 	}
 }

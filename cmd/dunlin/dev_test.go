@@ -144,7 +144,7 @@ func TestDevWithOneNode(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer answer.Body.Close()
-	var door dashboard.Door
+	var door dashboard.LoginPolicy
 	if err := json.NewDecoder(answer.Body).Decode(&door); err != nil || !door.Anonymous {
 		t.Errorf("the dashboard asks for credentials, which nobody has: %+v, %v", door, err)
 	}

@@ -77,16 +77,16 @@ func New(self Self, opts Options) *Mesh {
 // ClusterName is the name in force.
 func (m *Mesh) ClusterName() string { return m.cluster }
 
-// Doors are the addresses at which clients reach the other servers, by server id. Servers that accept no new clients
-// are left out.
-func (m *Mesh) Doors() map[string][]string {
-	doors := make(map[string][]string, len(m.servers))
+// ClientURLsByServer returns the addresses at which clients reach the other servers, by server id. Servers that accept
+// no new clients are left out.
+func (m *Mesh) ClientURLsByServer() map[string][]string {
+	urls := make(map[string][]string, len(m.servers))
 	for _, s := range m.servers {
 		if !s.leaving && len(s.urls) > 0 {
-			doors[s.peer.ID] = slices.Clone(s.urls)
+			urls[s.peer.ID] = slices.Clone(s.urls)
 		}
 	}
-	return doors
+	return urls
 }
 
 // Named is how many servers the configured routes lead to, including this one. A connected nats-server does not count:

@@ -45,21 +45,21 @@ func (m MQTT) clone() MQTT {
 	return m
 }
 
-// Door says who may connect by MQTT, server who may connect otherwise.
-func (m *MQTT) Door(server *authn.Config) *authn.Config {
-	door := *server
+// Auth returns the login settings of the MQTT port. server has those of the client port.
+func (m *MQTT) Auth(server *authn.Config) *authn.Config {
+	auth := *server
 	if m.Username != "" || m.Token != "" {
-		door = authn.Config{Username: m.Username, Password: m.Password, Token: m.Token}
+		auth = authn.Config{Username: m.Username, Password: m.Password, Token: m.Token}
 	}
 	if m.NoAuthUser != "" {
-		door.NoAuthUser = m.NoAuthUser
+		auth.NoAuthUser = m.NoAuthUser
 	}
 	if m.TLS != nil {
-		door.VerifyAndMap = m.TLS.VerifyAndMap
+		auth.VerifyAndMap = m.TLS.VerifyAndMap
 	} else {
-		door.VerifyAndMap = false
+		auth.VerifyAndMap = false
 	}
-	return &door
+	return &auth
 }
 
 // mqtt looks at the mqtt block as a whole.

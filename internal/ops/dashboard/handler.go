@@ -25,15 +25,15 @@ type Config struct {
 	Gather func(ctx context.Context, requests ...system.Request) ([]system.Answers, error)
 	// History is what all servers did in the last hour.
 	History func() *history.Report
-	// Door says how the page that sends a request may log in, or returns an error for the user if it may not. Connect
+	// LoginPolicy says how the page that sends a request may log in, or returns an error for the user if it may not. Connect
 	// turns a page that requests WebSocket into a client.
-	Door    func(r *http.Request) (Door, error)
-	Connect func(w http.ResponseWriter, r *http.Request, door Door)
-	Log     *slog.Logger
+	LoginPolicy func(r *http.Request) (LoginPolicy, error)
+	Connect     func(w http.ResponseWriter, r *http.Request, login LoginPolicy)
+	Log         *slog.Logger
 }
 
-// Door is how a page may log in.
-type Door struct {
+// LoginPolicy is how a page may log in.
+type LoginPolicy struct {
 	Anonymous     bool   `json:"anonymous"` // even without credentials
 	SystemAccount string `json:"system_account"`
 }
@@ -62,14 +62,14 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) { h.mux.Serv
 
 // connect lets a page log in, or returns the possible ways.
 func (h *Handler) connect(w http.ResponseWriter, r *http.Request) {
-	door, err := h.Door(r)
+	login, err := h.LoginPolicy(r)
 	switch {
 	case err != nil:
 		http.Error(w, err.Error(), http.StatusForbidden)
 	case r.Header.Get("Upgrade") != "":
-		h.Connect(w, r, door)
+		h.Connect(w, r, login)
 	default:
-		h.write(w, r, door)
+		h.write(w, r, login)
 	}
 }
 

@@ -125,8 +125,8 @@ func (s *System) noteFigures(e *sysapi.StatszEvent) bool {
 	return keeps
 }
 
-// EvenedOut are the other servers of a cluster that balance clients.
-func (s *System) EvenedOut(cluster string) (list []balance.Server) {
+// BalancingPeers returns the other servers of a cluster that balance clients.
+func (s *System) BalancingPeers(cluster string) (list []balance.Server) {
 	s.peers.mu.Lock()
 	defer s.peers.mu.Unlock()
 	for id, p := range s.peers.byID {

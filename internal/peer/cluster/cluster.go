@@ -139,14 +139,14 @@ func (c *Cluster) Name() string { return *c.name.Load() }
 // ClientURLs are the addresses at which clients reach the servers of the cluster, nil if none is known.
 func (c *Cluster) ClientURLs() *mesh.ClientURLs { return c.urls.Load() }
 
-// Doors are the addresses at which clients reach each of the other servers, by its id. Those that take no new clients are
-// left out.
-func (c *Cluster) Doors() (doors map[string][]string) {
+// ClientURLsByServer returns the addresses at which clients reach the other servers, by server id. Servers that accept
+// no new clients are left out.
+func (c *Cluster) ClientURLsByServer() (urls map[string][]string) {
 	c.shell.Call(func(m *mesh.Mesh, _ time.Time) []mesh.Effect {
-		doors = m.Doors()
+		urls = m.ClientURLsByServer()
 		return nil
 	})
-	return doors
+	return urls
 }
 
 // Named is how many servers the configuration names, including this one.
