@@ -115,6 +115,5 @@ type totals struct {
 	connections       atomic.Uint64
 	slow, stale       atomic.Int64
 	stalled           atomic.Int64
-	moved             atomic.Int64
 	authFailures      atomic.Int64
 }

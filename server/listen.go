@@ -174,8 +174,8 @@ func (h *host) Stalled(*client.Client) { h.totals.stalled.Add(1) }
 
 // LoggedIn implements client.Host.
 func (h *host) LoggedIn(c *client.Client, left *account.Account) {
-	if h.recentMoves.cameBack(c) {
-		c.Keep()
+	if h.rebalancer != nil {
+		h.rebalancer.LoggedIn(c)
 	}
 	if h.system == nil {
 		return

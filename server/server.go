@@ -19,6 +19,7 @@ import (
 	"dunlin/internal/engine/ocsp"
 	"dunlin/internal/engine/oidc"
 	"dunlin/internal/ops/monitor"
+	"dunlin/internal/ops/rebalancer"
 	"dunlin/internal/ops/system"
 	"dunlin/internal/peer/client"
 	"dunlin/internal/peer/cluster"
@@ -53,8 +54,7 @@ type Server struct {
 	distant     *latency.Exchange // nil without other servers or without a system account
 	clients     clientTable
 	totals      totals
-	rebalancing atomic.Bool // balances clients with other servers in the cluster
-	recentMoves recentMoves
+	rebalancer  *rebalancer.Rebalancer // nil without a cluster or without a system account
 	loginDelays loginDelays
 	closed      *monitor.Ring
 	pages       *monitor.Handler

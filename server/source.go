@@ -18,6 +18,7 @@ import (
 	"dunlin/internal/core/perm"
 	"dunlin/internal/core/sublist"
 	"dunlin/internal/ops/monitor"
+	"dunlin/internal/ops/rebalancer"
 	"dunlin/internal/peer/client"
 	"dunlin/internal/proto/sysapi"
 )
@@ -178,7 +179,7 @@ func (s *source) reportClients(o *Options, v *sysapi.Varz) {
 	v.Connections, v.TotalConnections = len(list), t.connections.Load()
 	v.InClientMsgs, v.InClientBytes, v.OutClientMsgs, v.OutClientBytes = in.Msgs, in.Bytes, out.Msgs, out.Bytes
 	v.StalledClients, v.RefusedLogins = t.stalled.Load(), t.authFailures.Load()
-	v.MovedClients, v.EvensOut, v.NearlyFull = t.moved.Load(), s.rebalancing.Load(), nearlyFull(len(list), o)
+	v.NearlyFull = rebalancer.NearlyFull(len(list), maxConns(o.MaxConn))
 	v.AuthCallouts, v.AuthCalloutWait = s.asker.Totals()
 	v.SlowConsumerStats.Clients, v.StaleStats.Clients = addTotals(v, in, out, &t.slow, &t.stale)
 }

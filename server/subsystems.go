@@ -43,7 +43,7 @@ func (s *Server) subsystems() []subsystem {
 		{start: s.startStreams, reload: s.reloadStreams, leave: s.leaveStreams, stop: s.stopStreams, report: src.reportStreams},
 		{off: !s.mqtt.on, compile: s.compileMQTT, warn: s.warnMQTT, start: s.listenMQTT, leave: s.stopMQTT, stop: s.endMQTT, report: src.reportMQTT},
 		{start: s.listen, leave: s.stopListening, stop: s.stopListening},
-		{off: s.cluster == nil || s.system == nil, start: s.startRebalancer},
+		{off: s.rebalancer == nil, start: s.startRebalancer, report: s.rebalancer.Report},
 		{start: s.serveWebSocket, leave: s.stopWebSocket, stop: s.stopWebSocket},
 	}, func(p subsystem) bool { return p.off })
 }

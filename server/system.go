@@ -17,6 +17,7 @@ import (
 	"dunlin/internal/ops/dashboard"
 	"dunlin/internal/ops/metrics"
 	"dunlin/internal/ops/monitor"
+	"dunlin/internal/ops/rebalancer"
 	"dunlin/internal/ops/system"
 	"dunlin/internal/peer/client"
 	"dunlin/internal/proto/subject"
@@ -54,6 +55,17 @@ func (s *Server) initPages(opts *Options) {
 		Account: s.tenants.get(name), Host: (*systemHost)(s), Monitor: s.pages, Source: src, Group: s.group.Child("system"), Log: s.log,
 		Claims: s.claims(), CompareEvery: cmp.Or(max(0, opts.Operator.Resolver.Interval), time.Minute),
 	})
+	if s.cluster != nil {
+		s.rebalancer = &rebalancer.Rebalancer{
+			Options: s.opts.Load, Clients: s.clients.all, NumClients: s.clients.count, LameDuck: s.LameDuck,
+			Cluster: s.cluster, System: s.system, Log: s.log,
+		}
+	}
+}
+
+func (s *Server) startRebalancer(*Options) error {
+	s.group.Go("balance clients", s.rebalancer.Run)
+	return nil
 }
 
 func (s *Server) startSystem(*Options) error { s.system.Start(); return nil }

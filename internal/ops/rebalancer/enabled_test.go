@@ -1,10 +1,11 @@
-package server
+package rebalancer
 
 import (
-	"log/slog"
 	"os"
 	"path/filepath"
 	"testing"
+
+	"dunlin/internal/ops/config"
 )
 
 func TestClientsAreBalancedOnlyOnRequest(t *testing.T) {
@@ -15,19 +16,15 @@ func TestClientsAreBalancedOnlyOnRequest(t *testing.T) {
 		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		o, err := LoadOptions(path)
+		o, err := config.Load(path)
 		if err != nil {
 			t.Fatal(err)
 		}
-		s, err := New(o, WithLogger(slog.New(slog.DiscardHandler)))
-		if err != nil {
+		o.SetDefaults()
+		if err := o.Validate(); err != nil {
 			t.Fatal(err)
 		}
-		t.Cleanup(s.Shutdown)
-		if err := s.Start(); err != nil {
-			t.Fatal(err)
-		}
-		if got := s.rebalances(s.opts.Load()); got != want {
+		if got := Enabled(o); got != want {
 			t.Errorf("with %q, the server balances clients: %v", setting, got)
 		}
 	}
