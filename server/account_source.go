@@ -57,10 +57,10 @@ func (s *source) Account(name string) (info sysapi.AccountInfo, ok bool) {
 
 // addClaims adds what the JWT of an account says.
 func (s *source) addClaims(info *sysapi.AccountInfo) {
-	if s.operator.dir == nil {
+	if s.operator == nil {
 		return
 	}
-	a, c := s.operator.get(info.Name), s.operator.dir.Current(info.Name)
+	a, c := s.operator.Account(info.Name), s.operator.Directory.Current(info.Name)
 	if a == nil || c == nil {
 		return
 	}
@@ -121,8 +121,10 @@ func (s *source) mappingsOf(name string) map[string][]sysapi.MapTo {
 			list = a.Mappings
 		}
 	}
-	if a := s.operator.get(name); a != nil {
-		list = a.Mappings
+	if s.operator != nil {
+		if a := s.operator.Account(name); a != nil {
+			list = a.Mappings
+		}
 	}
 	if len(list) == 0 {
 		return nil

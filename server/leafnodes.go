@@ -22,10 +22,10 @@ var _ leafnode.Server = (*member)(nil)
 
 // Account implements leafnode.Server.
 func (m *member) Account(name string) *account.Account {
-	if a := m.tenants.get(name); a != nil || m.operator.dir == nil {
+	if a := m.tenants.get(name); a != nil || m.operator == nil {
 		return a
 	}
-	if err := m.operator.dir.Load(m.group.Context(), name); err != nil {
+	if err := m.operator.Directory.Load(m.group.Context(), name); err != nil {
 		m.log.Warn("The account of a remote is not loaded: " + err.Error())
 	}
 	return m.tenants.get(name)

@@ -36,7 +36,7 @@ func (s *Server) compilePages(r *rules) error {
 		}
 		s.identifyBy(a, r)
 		if r.opts.Operator.On() {
-			a.UseJWTs(s.operator.dir, "") // no default_sentinel
+			a.UseJWTs(s.operator.Directory, "") // no default_sentinel
 		}
 	}
 	r.then(func() { s.dashboard.auth.Store(a) })

@@ -112,7 +112,7 @@ func (s *Server) identifyBy(a *authn.Authenticator, r *rules) {
 	}
 	a.UseCertificates(certified(r.opts)...)
 	if r.opts.Operator.On() {
-		a.UseJWTs(s.operator.dir, r.opts.Operator.Sentinel)
+		a.UseJWTs(s.operator.Directory, r.opts.Operator.Sentinel)
 	}
 }
 
@@ -230,10 +230,12 @@ func (s *Server) commit(r *rules) {
 		s.commitAccount(&r.accounts[i])
 		names[r.accounts[i].name] = true
 	}
-	for _, id := range s.operator.loaded() {
-		names[id] = true
-		if a := s.tenants.get(id); a != nil && !a.IsSystem {
-			a.SetRates(r.opts.RateLimits)
+	if s.operator != nil {
+		for _, id := range s.operator.Directory.Loaded() {
+			names[id] = true
+			if a := s.tenants.get(id); a != nil && !a.IsSystem {
+				a.SetRates(r.opts.RateLimits)
+			}
 		}
 	}
 	gone := s.tenants.keep(names)

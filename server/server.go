@@ -19,6 +19,7 @@ import (
 	"dunlin/internal/engine/ocsp"
 	"dunlin/internal/engine/oidc"
 	"dunlin/internal/ops/monitor"
+	"dunlin/internal/ops/operator"
 	"dunlin/internal/ops/rebalancer"
 	"dunlin/internal/ops/system"
 	"dunlin/internal/peer/client"
@@ -49,7 +50,7 @@ type Server struct {
 	cfg         atomic.Pointer[client.Config]
 	limits      atomic.Pointer[conn.Limits]
 	tenants     tenants
-	operator    operatorMode // accounts of operator mode
+	operator    *operator.Mode // nil without an operator
 	meters      meters
 	distant     *latency.Exchange // nil without other servers or without a system account
 	clients     clientTable

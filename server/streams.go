@@ -68,7 +68,9 @@ func (s *Server) startStreams(opts *Options) error {
 		s.yieldAPI(e, opts)
 	}
 	s.replicate(e)
-	s.loadAccounts(e.Accounts())
+	if s.operator != nil {
+		s.operator.LoadAll(e.Accounts())
+	}
 	if err := s.shareStreams(e, opts); err != nil {
 		return err
 	}

@@ -36,7 +36,7 @@ func (s *Server) subsystems() []subsystem {
 			leave: s.cluster.LameDuck, stop: s.cluster.Stop, report: src.reportCluster},
 		{off: s.leaves == nil, compile: s.compileLeafNodes, start: s.startLeafNodes, reload: s.reloadLeafNodes,
 			leave: s.leaves.LameDuck, stop: s.leaves.Stop, report: src.reportLeafNodes},
-		{off: s.operator.dir == nil, warn: s.warnOperator, start: s.startOperator, reload: s.reloadOperator, stop: s.stopOperator, report: src.reportOperator},
+		{off: s.operator == nil, warn: s.operator.Warn, start: s.operator.Start, reload: s.reloadOperator, stop: s.operator.Stop, report: s.operator.Report},
 		{stop: s.asker.Close},
 		{reload: s.reloadClients, stop: s.clients.closeAll, report: src.reportClients},
 		{off: s.system == nil, start: s.startSystem, reload: s.reloadSystem, leave: s.system.LameDuck, stop: s.system.Stop},

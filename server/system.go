@@ -51,9 +51,13 @@ func (s *Server) initPages(opts *Options) {
 	if name == "" {
 		return
 	}
+	var claims system.Claims
+	if s.operator != nil {
+		claims = s.operator.Directory
+	}
 	s.system = system.New(system.Config{
 		Account: s.tenants.get(name), Host: (*systemHost)(s), Monitor: s.pages, Source: src, Group: s.group.Child("system"), Log: s.log,
-		Claims: s.claims(), CompareEvery: cmp.Or(max(0, opts.Operator.Resolver.Interval), time.Minute),
+		Claims: claims, CompareEvery: cmp.Or(max(0, opts.Operator.Resolver.Interval), time.Minute),
 	})
 	if s.cluster != nil {
 		s.rebalancer = &rebalancer.Rebalancer{

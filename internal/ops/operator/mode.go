@@ -1,0 +1,335 @@
+package operator
+
+import (
+	"context"
+	"crypto/tls"
+	"fmt"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/nats-io/jwt/v2"
+
+	"dunlin/internal/base/disk"
+	"dunlin/internal/base/task"
+	"dunlin/internal/base/tlsconf"
+	"dunlin/internal/core/account"
+	"dunlin/internal/core/claims"
+	"dunlin/internal/core/sublist"
+	"dunlin/internal/engine/directory"
+	"dunlin/internal/engine/ocsp"
+	"dunlin/internal/engine/resolver"
+	"dunlin/internal/ops/config"
+	"dunlin/internal/proto/sysapi"
+)
+
+// Host is the server.
+type Host interface {
+	// Known returns an account even if it is gone. It returns nil if the server has never heard of the account.
+	Known(id string) *account.Account
+	// Install puts accounts in force together, because they may import from each other.
+	Install(accounts []Update)
+	// Withdraw takes an account out of force. A call of Changed follows, which closes its clients.
+	Withdraw(id string)
+	// Changed checks the connections of accounts against their new JWTs.
+	Changed(ids []string)
+	// HasLeafNodes reports whether an account has a connection to a leaf node or a hub.
+	HasLeafNodes(a *account.Account) bool
+	// StreamPeers returns the number of other servers that share streams with this one.
+	StreamPeers() int
+	// Lookup asks the other servers for the JWT of an account.
+	Lookup(ctx context.Context, id string) (string, error)
+}
+
+// Update is an account as its JWT describes it.
+type Update struct {
+	*config.Signed
+	Title string
+	New   bool // the account was not in force before
+}
+
+// Mode is the operator mode of one server.
+type Mode struct {
+	Directory *directory.Directory
+
+	host  Host
+	ocsp  *ocsp.Service
+	group *task.Group
+	log   *slog.Logger
+
+	mu     sync.RWMutex
+	byID   map[string]*config.Signed // the accounts in force
+	timers map[string]*time.Timer    // fire when the activation token of an import expires
+}
+
+// New prepares operator mode. No account is loaded yet.
+func New(opts *config.Options, host Host, certs *ocsp.Service, group *task.Group, log *slog.Logger) (*Mode, error) {
+	m := &Mode{
+		host: host, ocsp: certs, group: group, log: log,
+		byID: make(map[string]*config.Signed), timers: make(map[string]*time.Timer),
+	}
+	c, err := m.directoryConfig(opts)
+	if err != nil {
+		return nil, err
+	}
+	m.Directory = directory.New(c, m, group, log)
+	return m, nil
+}
+
+// Account returns the settings of an account that is in force, or nil.
+func (m *Mode) Account(id string) *config.Signed {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	return m.byID[id]
+}
+
+func (m *Mode) directoryConfig(opts *config.Options) (c directory.Config, err error) {
+	o := &opts.Operator
+	c.Timeout = o.Resolver.Timeout
+	if c.Trust, err = claims.NewTrust(o.JWTs, o.Keys); err != nil {
+		return c, err
+	}
+	if len(o.Pinned) > 0 {
+		c.Pinned = append([]string{opts.SystemAccount}, o.Pinned...)
+	}
+	c.Resolver, err = m.resolver(o, c.Trust)
+	return c, err
+}
+
+// resolver returns the resolver that the options describe. If its directory is unchanged, the current
+// resolver continues.
+func (m *Mode) resolver(o *config.Operator, trust *claims.Trust) (resolver.Resolver, error) {
+	r := &o.Resolver
+	switch r.Type {
+	case config.ResolverNone:
+		return nil, nil
+	case config.ResolverMemory:
+		return resolver.Memory(o.Preload), nil
+	case config.ResolverURL:
+		var cfg *tls.Config
+		if r.TLS != nil {
+			var err error
+			if cfg, err = tlsconf.BuildClient(r.TLS); err != nil {
+				return nil, fmt.Errorf("resolver_tls: %w", err)
+			}
+			m.ocsp.Check("Resolver", r.TLS, cfg)
+		}
+		u, err := resolver.NewURL(r.URL, cfg)
+		if err != nil {
+			return nil, err
+		}
+		return resolver.First{resolver.Memory(o.Preload), u}, nil
+	}
+	limit := int(r.Limit)
+	if r.Type == config.ResolverCache && limit <= 0 {
+		limit = cacheMax
+	}
+	f, err := resolver.OpenFolder(resolver.FolderOptions{
+		FS: disk.OS, Dir: r.Dir, Log: m.log, Limit: limit, Cache: r.Type == config.ResolverCache, TTL: r.TTL, Delete: r.AllowDelete, Hard: r.HardDelete,
+		Others: func(ctx context.Context, id string) (string, error) {
+			ctx, cancel := context.WithTimeout(ctx, r.Timeout)
+			defer cancel()
+			return m.host.Lookup(ctx, id)
+		},
+		Trusts: trust.Account,
+	})
+	if err != nil {
+		return nil, err
+	}
+	for id, text := range o.Preload {
+		a, err := trust.Account(text)
+		if err == nil {
+			_, err = f.Merge(a)
+		}
+		if err != nil {
+			m.log.Error(fmt.Sprintf("resolver_preload: the JWT of account %s is not stored: %v", id, err))
+		}
+	}
+	return f, nil
+}
+
+// cacheMax is the number of accounts in a cache that sets no limit.
+const cacheMax = 1000
+
+// Start loads the system account, whose users must be able to log in even when nobody else can.
+func (m *Mode) Start(opts *config.Options) error {
+	m.group.Go("drop unused accounts", func(ctx context.Context) { m.Directory.Sweep(ctx, m.InUse) })
+	m.group.Go("retry accounts of other servers", func(ctx context.Context) { m.Directory.Retry(ctx, m.peersWant) })
+	m.group.Go("verify accounts", func(ctx context.Context) { m.verifyPreload(ctx, &opts.Operator) })
+	if opts.Operator.Resolver.Type == config.ResolverNone || opts.SystemAccount == "" || opts.SystemAccount == account.System {
+		return nil
+	}
+	if err := m.Directory.Load(m.group.Context(), opts.SystemAccount); err != nil {
+		m.log.Warn("The JWT of the system account is missing, and none of its users can log in: " + err.Error())
+	}
+	return nil
+}
+
+// InUse reports whether an account has to stay loaded.
+func (m *Mode) InUse(id string) bool {
+	if c := m.Directory.Current(id); c != nil && c.Authorization.IsEnabled() {
+		return true // its auth callout may have let in users of other accounts
+	}
+	a := m.host.Known(id)
+	if a == nil || a.Gone() {
+		return false
+	}
+	return a.IsSystem || a.Connections() > 0 || a.Streams() != nil || m.host.HasLeafNodes(a) || m.peersWant(id)
+}
+
+// verifyPreload logs the configured JWTs that are invalid, before a user fails to log in with one.
+func (m *Mode) verifyPreload(ctx context.Context, o *config.Operator) {
+	trust, err := claims.NewTrust(o.JWTs, o.Keys)
+	if err != nil { // cannot happen: the options have been validated
+		return
+	}
+	for id, text := range o.Preload {
+		if ctx.Err() != nil {
+			return
+		}
+		if _, err := trust.Account(text); err != nil {
+			m.log.Error(fmt.Sprintf("resolver_preload: users of account %s cannot log in: %v", id, err))
+		}
+	}
+}
+
+// Warn logs questionable options.
+func (m *Mode) Warn(opts *config.Options) {
+	if opts.Operator.Resolver.Type == config.ResolverNone {
+		m.log.Warn("There are trusted_keys and no resolver: no account is known, and users cannot log in")
+	}
+}
+
+// LoadAll loads the accounts that have streams, in parallel.
+func (m *Mode) LoadAll(ids []string) {
+	loads := m.group.Child("accounts with streams")
+	for _, id := range ids {
+		loads.Go("load", func(ctx context.Context) {
+			if err := m.Directory.Load(ctx, id); err != nil {
+				m.log.Warn("The streams of an account are not served: " + err.Error())
+			}
+		})
+	}
+	loads.Wait()
+	loads.Close()
+}
+
+// Reload applies changed JWTs, and other changes that affect all accounts.
+func (m *Mode) Reload(opts *config.Options) {
+	c, err := m.directoryConfig(opts)
+	if err != nil { // cannot happen: the options have been validated
+		m.log.Error("Cannot apply the new configuration of operator mode: " + err.Error())
+		return
+	}
+	m.Directory.Configure(m.group.Context(), c)
+}
+
+// Stop ends all loading of accounts.
+func (m *Mode) Stop() {
+	m.mu.Lock()
+	for _, t := range m.timers {
+		t.Stop()
+	}
+	m.mu.Unlock()
+	m.Directory.Close()
+	disk.CloseIdle()
+}
+
+// Report adds the operators to /varz.
+func (m *Mode) Report(opts *config.Options, v *sysapi.Varz) {
+	v.PinnedAccountFails, v.OperatorJWTs = m.Directory.Unpinned(), opts.Operator.JWTs
+	for _, text := range v.OperatorJWTs {
+		if c, err := jwt.DecodeOperatorClaims(text); err == nil { // the options have been checked
+			v.Operators = append(v.Operators, c)
+		}
+	}
+}
+
+// Apply implements directory.Host.
+func (m *Mode) Apply(ids []string) {
+	now := time.Now()
+	var updates []Update
+	for _, id := range ids {
+		c := m.Directory.Describe(id)
+		if c == nil {
+			m.record(id, nil)
+			m.host.Withdraw(id)
+			continue
+		}
+		a := config.ReadSigned(c, m.Directory.Describe, now)
+		for _, why := range a.Refused {
+			m.log.Warn(fmt.Sprintf("Account %s (%q): %s", id, c.Name, why))
+		}
+		updates = append(updates, Update{Signed: a, Title: c.Name, New: m.Account(id) == nil})
+		m.record(id, a)
+	}
+	m.host.Install(updates)
+}
+
+// Changed implements directory.Host.
+func (m *Mode) Changed(ids []string) { m.host.Changed(ids) }
+
+// record records that a is in force, or with nil that the account is withdrawn. The account is applied again when the
+// token of one of its imports expires.
+func (m *Mode) record(id string, a *config.Signed) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if t := m.timers[id]; t != nil {
+		t.Stop()
+		delete(m.timers, id)
+	}
+	if a == nil {
+		delete(m.byID, id)
+		return
+	}
+	m.byID[id] = a
+	if !a.Until.IsZero() {
+		m.timers[id] = time.AfterFunc(time.Until(a.Until), func() { m.group.Run(func() { m.Directory.Again([]string{id}) }) })
+	}
+}
+
+// peersWant reports whether a route, gateway or leaf node has interest in an account, loaded or not.
+func (m *Mode) peersWant(id string) (wanted bool) {
+	if a := m.host.Known(id); a != nil {
+		a.Subs.All(func(sub *sublist.Sub) bool {
+			wanted = !sub.Kind.Local()
+			return !wanted
+		})
+	}
+	return wanted
+}
+
+// streamsWait is how long the first client of an account waits for other servers to load the account, too.
+const streamsWait = 500 * time.Millisecond
+
+// Loaded implements directory.Host. An account with streams is ready once all servers that keep streams have
+// subscribed to its API. Otherwise the first API request would be lost.
+func (m *Mode) Loaded(ctx context.Context, id string) {
+	a := m.host.Known(id)
+	if a == nil || a.Gone() || a.Streams() == nil || m.host.StreamPeers() == 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, streamsWait)
+	defer cancel()
+	const call = "$JS.API.INFO"
+	changed := make(chan struct{}, 1)
+	watch := a.Watch(call, func() {
+		select {
+		case changed <- struct{}{}:
+		default:
+		}
+	})
+	defer watch.Stop()
+	var found sublist.Result
+	for {
+		a.Subs.Match([]byte(call), &found)
+		if len(found.Peers)+len(found.Beyond) >= m.host.StreamPeers() {
+			return
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
