@@ -1,6 +1,8 @@
 package server
 
 import (
+	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -90,6 +92,13 @@ func (t *clientTable) all() []*client.Client {
 	return list
 }
 
+// ids appends the ids of all clients to dst.
+func (t *clientTable) ids(dst []uint64) []uint64 {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	return slices.AppendSeq(dst, maps.Keys(t.byID))
+}
+
 // each calls fn for every client under the table's lock. fn must be quick and must not call the table.
 func (t *clientTable) each(fn func(*client.Client)) {
 	t.mu.RLock()
@@ -106,14 +115,4 @@ func (t *clientTable) closeAll() {
 	for _, c := range t.all() {
 		c.Close(sysapi.ServerShutdown)
 	}
-}
-
-// totals counts events, and the traffic of clients that have left.
-type totals struct {
-	inMsgs, inBytes   atomic.Int64
-	outMsgs, outBytes atomic.Int64
-	connections       atomic.Uint64
-	slow, stale       atomic.Int64
-	stalled           atomic.Int64
-	authFailures      atomic.Int64
 }

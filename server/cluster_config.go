@@ -142,7 +142,7 @@ func (s *Server) meshOptions(opts *Options) mesh.Options {
 		ConnectRetries: o.ConnectRetries, ConnectBackoff: o.ConnectBackoff, NoAdvertise: o.NoAdvertise,
 		ConnectErrorReports: opts.ConnectErrorReports, ReconnectErrorReports: opts.ReconnectErrorReports,
 	}
-	if sys := (*source)(s).SystemAccount(); sys != "" && out.PoolSize > 0 {
+	if sys := s.status.SystemAccount(); sys != "" && out.PoolSize > 0 {
 		out.Accounts = append(out.Accounts, sys)
 	}
 	for _, u := range o.Routes {

@@ -12,6 +12,7 @@ import (
 	"dunlin/internal/engine/authn"
 	"dunlin/internal/engine/ocsp"
 	"dunlin/internal/ops/config"
+	"dunlin/internal/ops/status"
 	"dunlin/internal/peer/conn"
 	"dunlin/internal/peer/leafnode"
 	"dunlin/internal/peer/link"
@@ -227,4 +228,25 @@ func (r *rules) compileRemote(to *config.RemoteLeaf) (leafnode.Remote, error) {
 		one.TLS, one.TLSTimeout, one.TLSFirst = link.ClientTLS(tls, t.Insecure), t.Timeout, t.HandshakeFirst
 	}
 	return one, nil
+}
+
+// HubLost implements leafnode.Server.
+func (m *member) HubLost() { (*Server)(m).leaveStreams() }
+
+// Throttled implements leafnode.Server.
+func (m *member) Throttled(acc *account.Account) { (*host)(m).Throttled(acc) }
+
+// LeafJoined implements leafnode.Server.
+func (m *member) LeafJoined(c *leafnode.Conn) {
+	if m.system != nil {
+		m.system.Connected(status.LeafEvent{Conn: c}, c.BelongsTo())
+		m.system.LeafConnected(c.BelongsTo())
+	}
+}
+
+// LeafLeft implements leafnode.Server.
+func (m *member) LeafLeft(c *leafnode.Conn) {
+	if m.system != nil {
+		m.system.Disconnected(status.LeafEvent{Conn: c}, c.BelongsTo(), c.ClosedFor())
+	}
 }

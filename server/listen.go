@@ -11,7 +11,7 @@ import (
 
 	"dunlin/internal/base/netx"
 	"dunlin/internal/core/account"
-	"dunlin/internal/ops/monitor"
+	"dunlin/internal/ops/status"
 	"dunlin/internal/peer/client"
 	"dunlin/internal/proto/sysapi"
 	"dunlin/internal/proto/wire"
@@ -132,7 +132,7 @@ func (s *Server) admit(nc net.Conn, typ client.Type) bool {
 
 // welcome serves c, unless the limit is reached.
 func (s *Server) welcome(c *client.Client) bool {
-	s.totals.connections.Add(1)
+	s.status.Totals.Connections.Add(1)
 	ok, closed := s.clients.admit(c, maxConns(s.opts.Load().MaxConn))
 	name, serve := "client", c.Run
 	if !ok {
@@ -168,9 +168,9 @@ func (h *host) Account(name string) *account.Account { return h.tenants.get(name
 
 func (h *host) Log() *slog.Logger { return h.log }
 
-func (h *host) Slow(*client.Client)    { h.totals.slow.Add(1) }
-func (h *host) Stale(*client.Client)   { h.totals.stale.Add(1) }
-func (h *host) Stalled(*client.Client) { h.totals.stalled.Add(1) }
+func (h *host) Slow(*client.Client)    { h.status.Totals.Slow.Add(1) }
+func (h *host) Stale(*client.Client)   { h.status.Totals.Stale.Add(1) }
+func (h *host) Stalled(*client.Client) { h.status.Totals.Stalled.Add(1) }
 
 // LoggedIn implements client.Host.
 func (h *host) LoggedIn(c *client.Client, left *account.Account) {
@@ -183,7 +183,7 @@ func (h *host) LoggedIn(c *client.Client, left *account.Account) {
 	if left != nil {
 		h.system.Changed(left)
 	}
-	h.system.Connected(clientEvent{c}, c.Account())
+	h.system.Connected(status.ClientEvent{Client: c}, c.Account())
 }
 
 // throttledEvery limits how often an account that exceeds its rate limits is reported.
@@ -200,29 +200,11 @@ func (h *host) Throttled(acc *account.Account) {
 	}
 }
 
-// Ended adds the client's counts to the totals, and stores it in the list of closed connections.
+// Ended implements client.Host.
 func (h *host) Ended(c *client.Client) {
 	h.clients.remove(c.ID())
-	var snap monitor.Conn
-	fillConn(c, &snap)
-	h.totals.inMsgs.Add(snap.InMsgs)
-	h.totals.inBytes.Add(snap.InBytes)
-	h.totals.outMsgs.Add(snap.OutMsgs)
-	h.totals.outBytes.Add(snap.OutBytes)
-	snap.Stop = time.Now()
-	snap.Reason = c.ClosedFor()
-	if c.PassedBy() {
-		h.closed.Count(snap.Reason) // frequent health checks would displace the real clients
-		return
-	}
-	last, count := c.LastSubs()
-	snap.NumSubs = uint32(count)
-	subs := make([]monitor.Sub, 0, len(last))
-	for _, sub := range last[:monitor.SubsKept(len(last))] {
-		subs = append(subs, snapshotSub(snap.Account, sub))
-	}
-	h.closed.Add(snap, subs)
-	if h.system != nil {
-		h.system.Disconnected(clientEvent{c}, c.Account(), snap.Reason)
+	listed := h.status.AddClosed(c)
+	if listed && h.system != nil {
+		h.system.Disconnected(status.ClientEvent{Client: c}, c.Account(), c.ClosedFor())
 	}
 }

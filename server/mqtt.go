@@ -17,6 +17,7 @@ import (
 	"dunlin/internal/core/mesh"
 	"dunlin/internal/engine/authn"
 	"dunlin/internal/engine/ocsp"
+	"dunlin/internal/ops/status"
 	"dunlin/internal/peer/client"
 	"dunlin/internal/peer/mqtt"
 	"dunlin/internal/proto/routewire"
@@ -216,7 +217,7 @@ func (s *Server) MQTTAddr() net.Addr {
 	return nil
 }
 
-func (s *source) reportMQTT(opts *Options, v *sysapi.Varz) {
+func (s *Server) reportMQTT(opts *Options, v *sysapi.Varz) {
 	o := &opts.MQTT
 	v.MQTT = sysapi.MQTTVarz{Host: o.Host, Port: o.Port, NoAuthUser: o.NoAuthUser, AuthTimeout: o.AuthTimeout.Seconds()}
 	if h := s.mqtt.hubs.Load(); h != nil {
@@ -227,6 +228,6 @@ func (s *source) reportMQTT(opts *Options, v *sysapi.Varz) {
 	if o.TLS != nil {
 		v.MQTT.TLSTimeout = o.TLS.Timeout.Seconds()
 		v.MQTT.TLSMap, v.MQTT.TLSPinnedCerts = o.TLS.VerifyAndMap, o.TLS.PinnedCerts
-		v.MQTT.TLSOCSPPeerVerify = checksRevocation(o.TLS)
+		v.MQTT.TLSOCSPPeerVerify = status.ChecksRevocation(o.TLS)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"dunlin/internal/base/tlsconf"
 	"dunlin/internal/engine/ocsp"
 	"dunlin/internal/ops/config"
+	"dunlin/internal/ops/status"
 	"dunlin/internal/proto/sysapi"
 )
 
@@ -54,11 +55,8 @@ func (r *refusals) LinkInvalid(peer, link *x509.Certificate, why string) {
 	}
 }
 
-// checksRevocation reports whether the certificates of clients are checked at a listener.
-func checksRevocation(t *TLS) bool { return t != nil && t.AskRevoked && (t.Verify || t.VerifyAndMap) }
-
-func (s *source) reportOCSP(opts *Options, v *sysapi.Varz) {
-	v.TLSOCSPPeerVerify = checksRevocation(opts.TLS)
+func (s *Server) reportOCSP(opts *Options, v *sysapi.Varz) {
+	v.TLSOCSPPeerVerify = status.ChecksRevocation(opts.TLS)
 	if opts.OCSPCache.Off {
 		return
 	}

@@ -67,7 +67,7 @@ func (h pageHost) Config() *client.Config { return h.config.Load() }
 
 // pageLogin says how the page that sends a request may log in, or returns the reason why it may not.
 func (s *Server) pageLogin(r *http.Request) (dashboard.LoginPolicy, error) {
-	opts, login := s.opts.Load(), dashboard.LoginPolicy{SystemAccount: (*source)(s).SystemAccount()}
+	opts, login := s.opts.Load(), dashboard.LoginPolicy{SystemAccount: s.status.SystemAccount()}
 	at, err := netip.ParseAddrPort(r.RemoteAddr)
 	near := err == nil && at.Addr().Unmap().IsLoopback()
 	switch {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"dunlin/internal/core/logins"
+	"dunlin/internal/ops/status"
 	"dunlin/internal/peer/client"
 	"dunlin/internal/peer/leafnode"
 	"dunlin/internal/proto/sysapi"
@@ -24,7 +25,7 @@ type loginDelays struct {
 // delayRefusal counts a refused login, and returns how long to delay the response. Clients within this process have no
 // address.
 func (s *Server) delayRefusal(from netip.Addr) time.Duration {
-	s.totals.authFailures.Add(1)
+	s.status.Totals.AuthFailures.Add(1)
 	if !from.IsValid() || s.LameDuck() {
 		return 0
 	}
@@ -37,7 +38,7 @@ func (s *Server) delayRefusal(from netip.Addr) time.Duration {
 // AuthFailed implements client.Host.
 func (h *host) AuthFailed(c *client.Client, reason sysapi.CloseReason, why string) time.Duration {
 	if h.system != nil {
-		h.system.Refused(clientEvent{c}, c.Account(), reason, why)
+		h.system.Refused(status.ClientEvent{Client: c}, c.Account(), reason, why)
 	}
 	from, _ := netip.ParseAddr(c.IP())
 	return (*Server)(h).delayRefusal(from)

@@ -21,12 +21,14 @@ import (
 	"dunlin/internal/ops/monitor"
 	"dunlin/internal/ops/operator"
 	"dunlin/internal/ops/rebalancer"
+	"dunlin/internal/ops/status"
 	"dunlin/internal/ops/system"
 	"dunlin/internal/peer/client"
 	"dunlin/internal/peer/cluster"
 	"dunlin/internal/peer/conn"
 	"dunlin/internal/peer/gateway"
 	"dunlin/internal/peer/leafnode"
+	"dunlin/internal/proto/sysapi"
 )
 
 // ErrNotRunning is returned by InProcessConn and ReloadOptions before Start, in lame duck
@@ -54,10 +56,9 @@ type Server struct {
 	meters      meters
 	distant     *latency.Exchange // nil without other servers or without a system account
 	clients     clientTable
-	totals      totals
 	rebalancer  *rebalancer.Rebalancer // nil without a cluster or without a system account
 	loginDelays loginDelays
-	closed      *monitor.Ring
+	status      *status.Source
 	pages       *monitor.Handler
 	system      *system.System // nil without a system account
 	reload      func() error   // reads the configuration again; nil if that is not possible
@@ -149,17 +150,22 @@ func New(opts *Options, more ...Option) (*Server, error) {
 	s.tenants.join(s.cluster, s.gateways, s.leaves, edgesOf(opts))
 	s.tenants.tracer = s.tracer()
 	s.initDistant(opts)
-	s.closed = monitor.NewRing(opts.MaxClosedClients)
 	if err := s.initOperator(opts); err != nil {
 		return nil, err
 	}
+	s.status = status.New(status.Server{
+		ID: s.id, Start: s.start, Options: s.opts.Load, ClientConfig: s.cfg.Load, Health: s.health, Report: s.report,
+		Clients: s.clients.all, Client: s.clients.get, ClientIDs: s.clients.ids, Accounts: s.tenants.all, Account: s.tenants.get,
+		Streams: s.streams.engine.Load, StreamsOff: s.streams.whyOff,
+		Cluster: s.cluster, Gateways: s.gateways, Leaves: s.leaves, Operator: s.operator,
+	}, opts.MaxClosedClients)
 	rules, err := s.compile(opts)
 	if err != nil {
 		return nil, err
 	}
 	s.commit(rules)
 	s.initPages(opts)
-	s.clients.init((*source)(s).SystemAccount() != "")
+	s.clients.init(s.status.SystemAccount() != "")
 	return s, nil
 }
 
@@ -335,4 +341,19 @@ func (s *Server) logClose(what string, err error) {
 	if err != nil && !errors.Is(err, net.ErrClosed) {
 		s.log.Warn("Closing failed", "what", what, "error", err)
 	}
+}
+
+// health returns nil if the server accepts connections.
+func (s *Server) health() error {
+	s.life.Lock()
+	defer s.life.Unlock()
+	switch {
+	case s.phase == lame:
+		return errors.New(sysapi.HealthLameDuck)
+	case s.phase != running:
+		return errors.New("the server is not running")
+	case !s.ready:
+		return errors.New("the server is still starting")
+	}
+	return nil
 }

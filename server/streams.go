@@ -1,6 +1,7 @@
 package server
 
 import (
+	"errors"
 	"fmt"
 	"math"
 	"os"
@@ -236,4 +237,12 @@ func limitOf[T int | int64](n T) T {
 		return -1
 	}
 	return n
+}
+
+// whyOff explains why there are no streams although they are configured.
+func (s *streams) whyOff() error {
+	if why := s.off.Load(); why != nil {
+		return errors.New(*why)
+	}
+	return nil
 }

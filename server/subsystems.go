@@ -22,26 +22,25 @@ type subsystem struct {
 // those above it for as long as it runs: when streams end, clients and other servers are still there to be notified,
 // and clients can only connect once everything else is ready.
 func (s *Server) subsystems() []subsystem {
-	src := (*source)(s)
 	return slices.DeleteFunc([]subsystem{
 		{start: s.startParker, stop: s.stopParker},
-		{warn: s.warnOCSP, start: s.startOCSP, stop: s.ocsp.Stop, report: src.reportOCSP},
+		{warn: s.warnOCSP, start: s.startOCSP, stop: s.ocsp.Stop, report: s.reportOCSP},
 		{compile: s.compilePages, start: s.startMonitoring, reload: reloadProfiling, stop: s.web.stop, report: reportMonitoring},
 		{start: s.pickPort, stop: s.stopListening},
-		{compile: s.compileWebSocket, warn: s.warnWebSocket, start: s.bindWebSocket, reload: s.reloadWebSocket, stop: s.stopWebSocket, report: src.reportWebSocket},
+		{compile: s.compileWebSocket, warn: s.warnWebSocket, start: s.bindWebSocket, reload: s.reloadWebSocket, stop: s.stopWebSocket, report: s.reportWebSocket},
 		{off: !s.mqtt.on, start: s.bindMQTT, stop: s.stopMQTT},
 		{off: s.gateways == nil, compile: s.compileGateways, warn: s.warnGateways, start: s.startGateways, reload: s.reloadGateways,
-			leave: s.gateways.LameDuck, stop: s.gateways.Stop, report: src.reportGateways},
+			leave: s.gateways.LameDuck, stop: s.gateways.Stop, report: s.status.ReportGateways},
 		{off: s.cluster == nil, compile: s.compileCluster, warn: s.warnCluster, start: s.startCluster, reload: s.reloadCluster,
-			leave: s.cluster.LameDuck, stop: s.cluster.Stop, report: src.reportCluster},
+			leave: s.cluster.LameDuck, stop: s.cluster.Stop, report: s.status.ReportCluster},
 		{off: s.leaves == nil, compile: s.compileLeafNodes, start: s.startLeafNodes, reload: s.reloadLeafNodes,
-			leave: s.leaves.LameDuck, stop: s.leaves.Stop, report: src.reportLeafNodes},
+			leave: s.leaves.LameDuck, stop: s.leaves.Stop, report: s.status.ReportLeafNodes},
 		{off: s.operator == nil, warn: s.operator.Warn, start: s.operator.Start, reload: s.reloadOperator, stop: s.operator.Stop, report: s.operator.Report},
-		{stop: s.asker.Close},
-		{reload: s.reloadClients, stop: s.clients.closeAll, report: src.reportClients},
+		{stop: s.asker.Close, report: s.reportCallouts},
+		{reload: s.reloadClients, stop: s.clients.closeAll, report: s.status.ReportClients},
 		{off: s.system == nil, start: s.startSystem, reload: s.reloadSystem, leave: s.system.LameDuck, stop: s.system.Stop},
-		{start: s.startStreams, reload: s.reloadStreams, leave: s.leaveStreams, stop: s.stopStreams, report: src.reportStreams},
-		{off: !s.mqtt.on, compile: s.compileMQTT, warn: s.warnMQTT, start: s.listenMQTT, leave: s.stopMQTT, stop: s.endMQTT, report: src.reportMQTT},
+		{start: s.startStreams, reload: s.reloadStreams, leave: s.leaveStreams, stop: s.stopStreams, report: s.status.ReportStreams},
+		{off: !s.mqtt.on, compile: s.compileMQTT, warn: s.warnMQTT, start: s.listenMQTT, leave: s.stopMQTT, stop: s.endMQTT, report: s.reportMQTT},
 		{start: s.listen, leave: s.stopListening, stop: s.stopListening},
 		{off: s.rebalancer == nil, start: s.startRebalancer, report: s.rebalancer.Report},
 		{start: s.serveWebSocket, leave: s.stopWebSocket, stop: s.stopWebSocket},
@@ -67,6 +66,18 @@ func (s *Server) stopAll() {
 	for _, p := range slices.Backward(s.subsystems()[:s.started]) {
 		if p.stop != nil {
 			p.stop()
+		}
+	}
+}
+
+// report lets each subsystem add its part to /varz.
+func (s *Server) report(o *Options, v *sysapi.Varz) {
+	s.life.Lock()
+	v.ConfigLoadTime = s.loaded
+	s.life.Unlock()
+	for _, p := range s.subsystems() {
+		if p.report != nil {
+			p.report(o, v)
 		}
 	}
 }

@@ -9,17 +9,13 @@ import (
 	"time"
 
 	"dunlin/internal/base/loglevel"
-	"dunlin/internal/base/version"
 	"dunlin/internal/core/account"
 	"dunlin/internal/core/history"
-	"dunlin/internal/core/perm"
-	"dunlin/internal/engine/broker"
 	"dunlin/internal/ops/dashboard"
 	"dunlin/internal/ops/metrics"
 	"dunlin/internal/ops/monitor"
 	"dunlin/internal/ops/rebalancer"
 	"dunlin/internal/ops/system"
-	"dunlin/internal/peer/client"
 	"dunlin/internal/proto/subject"
 	"dunlin/internal/proto/sysapi"
 	"dunlin/internal/proto/wire"
@@ -31,7 +27,7 @@ func WithReload(reload func() error) Option { return func(s *Server) { s.reload 
 
 // initPages prepares the monitoring pages, and the system account that also serves them.
 func (s *Server) initPages(opts *Options) {
-	src := (*source)(s)
+	src := s.status
 	name := src.SystemAccount()
 	pages := monitor.Config{
 		Source: src, BasePath: opts.HTTPBasePath, Logger: s.log,
@@ -113,17 +109,10 @@ type systemHost Server
 var _ system.Host = (*systemHost)(nil)
 
 // ServerInfo implements system.Host.
-func (h *systemHost) ServerInfo() sysapi.ServerInfo {
-	o, info := h.opts.Load(), &h.cfg.Load().Info
-	out := sysapi.ServerInfo{
-		Name: o.ServerName, Host: info.Host, ID: h.id, Cluster: info.Cluster, Domain: o.Streams.Domain, Version: version.NATS,
-		Tags: o.Tags, Metadata: o.Metadata, FeatureFlags: featureFlags(o.FeatureFlags), JetStream: info.JetStream,
-	}
-	if info.JetStream {
-		out.Flags = sysapi.CanStreams
-	}
-	return out
-}
+func (h *systemHost) ServerInfo() sysapi.ServerInfo { return h.status.ServerInfo() }
+
+// User implements system.Host.
+func (h *systemHost) User(id uint64) sysapi.UserInfo { return h.status.User(id) }
 
 // StreamsAt implements system.Host.
 func (h *systemHost) StreamsAt(name, domain string) { (*member)(h).StreamsAt(name, domain) }
@@ -133,41 +122,6 @@ func (h *systemHost) Account(name string) *account.Account { return h.tenants.ge
 
 // Accounts implements system.Host.
 func (h *systemHost) Accounts() []*account.Account { return h.tenants.all() }
-
-// User implements system.Host.
-func (h *systemHost) User(id uint64) (info sysapi.UserInfo) {
-	c := h.clients.get(id)
-	if c == nil || c.Identity() == nil {
-		return info
-	}
-	who := c.Identity()
-	info.Permissions = userPermissions(who.RawPermissions)
-	if who.Signed != nil {
-		info.UserName = who.Signed.User.Name
-	}
-	if !who.Until.IsZero() {
-		info.Expires = time.Until(who.Until).Truncate(time.Second)
-	}
-	return info
-}
-
-// userPermissions returns p in the format for clients, or nil if p allows everything.
-func userPermissions(p *perm.Permissions) *sysapi.UserPermissions {
-	if p == nil {
-		return nil
-	}
-	out := &sysapi.UserPermissions{Publish: &sysapi.SubjectPermission{}, Subscribe: &sysapi.SubjectPermission{}}
-	if p.Publish != nil {
-		out.Publish.Allow, out.Publish.Deny = p.Publish.Allow, p.Publish.Deny
-	}
-	if p.Subscribe != nil {
-		out.Subscribe.Allow, out.Subscribe.Deny = p.Subscribe.Allow, p.Subscribe.Deny
-	}
-	if p.Responses != nil {
-		out.Responses = &sysapi.ResponsePermission{MaxMsgs: p.Responses.MaxMsgs, Expires: p.Responses.Expires}
-	}
-	return out
-}
 
 // Trace implements system.Host, in nats-server's format.
 func (h *systemHost) Trace(op, subj, more string, last int, m *wire.Msg) {
@@ -223,21 +177,4 @@ func (h *systemHost) LameDuck(id uint64) error {
 		return errors.New("client does not support Lame Duck Mode or is not ready to receive the notification")
 	}
 	return nil
-}
-
-// clientEvent describes a client in events.
-type clientEvent struct{ *client.Client }
-
-// About implements system.Client.
-func (t clientEvent) About() sysapi.ClientInfo {
-	info := t.Info(broker.Full)
-	info.Server, info.Cluster, info.Alternates = "", "", nil // the event already contains its server
-	return info
-}
-
-// Counts implements system.Client.
-func (t clientEvent) Counts() (sent, received sysapi.MsgBytes) {
-	sent.Msgs, sent.Bytes = t.In()
-	out, _ := t.Out()
-	return sent, sysapi.MsgBytes{Msgs: out.Msgs, Bytes: out.Bytes}
 }

@@ -11,6 +11,7 @@ import (
 	"dunlin/internal/base/task"
 	"dunlin/internal/base/tlsconf"
 	"dunlin/internal/ops/monitor"
+	"dunlin/internal/proto/sysapi"
 )
 
 // web holds the listeners for monitoring and profiles.
@@ -113,4 +114,8 @@ func (w *web) addr(l *net.Listener) net.Addr {
 		return nil
 	}
 	return (*l).Addr()
+}
+
+func reportMonitoring(o *Options, v *sysapi.Varz) {
+	v.HTTPHost, v.HTTPPort, v.HTTPSPort, v.HTTPBasePath = o.HTTPHost, o.HTTPPort, o.HTTPSPort, o.HTTPBasePath
 }

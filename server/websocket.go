@@ -19,6 +19,7 @@ import (
 	"dunlin/internal/engine/authn"
 	"dunlin/internal/engine/ocsp"
 	"dunlin/internal/ops/config"
+	"dunlin/internal/ops/status"
 	"dunlin/internal/peer/client"
 	"dunlin/internal/peer/conn"
 	"dunlin/internal/peer/mqtt"
@@ -307,13 +308,13 @@ func (s *Server) warnWebSocket(opts *Options) {
 	}
 }
 
-func (s *source) reportWebSocket(opts *Options, v *sysapi.Varz) {
+func (s *Server) reportWebSocket(opts *Options, v *sysapi.Varz) {
 	o := &opts.WebSocket
 	if !o.Enabled() {
 		return
 	}
 	w := &v.Websocket
-	w.Host, w.Port, w.Advertise, w.NoTLS = o.Host, (*Server)(s).webPort(opts), o.Advertise, o.NoTLS
+	w.Host, w.Port, w.Advertise, w.NoTLS = o.Host, s.webPort(opts), o.Advertise, o.NoTLS
 	w.NoAuthUser, w.JWTCookie, w.AuthTimeoutSeconds = o.Auth.NoAuthUser, o.JWTCookie, o.Auth.Timeout.Seconds()
 	w.SameOrigin, w.AllowedOrigins, w.Compression = o.SameOrigin, o.Origins, o.Compression
 	if o.HandshakeTimeout != config.DefaultHandshakeTimeout { // nats-server only shows configured values
@@ -326,8 +327,8 @@ func (s *source) reportWebSocket(opts *Options, v *sysapi.Varz) {
 	})
 	if o.TLS != nil {
 		w.TLSMap, w.TLSPinnedCerts = o.TLS.VerifyAndMap, o.TLS.PinnedCerts
-		w.TLSOCSPPeerVerify = checksRevocation(o.TLS)
-		w.TLSCertNotAfter = earliestExpiry(s.webSocket.upgrades.Load().TLS)
+		w.TLSOCSPPeerVerify = status.ChecksRevocation(o.TLS)
+		w.TLSCertNotAfter = status.EarliestExpiry(s.webSocket.upgrades.Load().TLS)
 	}
 }
 

@@ -1,10 +1,9 @@
-package server
+package status
 
 import (
 	"cmp"
 	"net"
 	"slices"
-	"strconv"
 
 	"dunlin/internal/core/sublist"
 	"dunlin/internal/ops/config"
@@ -14,39 +13,34 @@ import (
 )
 
 // Gateways takes a snapshot of the connections to other clusters.
-func (s *source) Gateways() []monitor.Gateway {
-	if s.gateways == nil {
+func (s *Source) Gateways() []monitor.Gateway {
+	if s.srv.Gateways == nil {
 		return nil
 	}
 	var list []monitor.Gateway
-	for _, c := range s.gateways.Conns() {
+	for _, c := range s.srv.Gateways.Conns() {
 		d := c.Describe()
 		one := monitor.Gateway{Cluster: d.Cluster, Outbound: d.Dialed, Configured: d.Configured}
 		one.Conn = sysapi.ConnInfo{
 			Cid: c.ID, Kind: sysapi.KindGateway, Start: c.Start.UTC(), LastActivity: d.LastActivity.UTC(), RTT: sysapi.RTT(d.RTT), PendingBytes: d.Pending,
 			InMsgs: d.In.Msgs, InBytes: d.In.Bytes, OutMsgs: d.Out.Msgs, OutBytes: d.Out.Bytes, NumSubs: uint32(c.NumSubs()), Name: d.RemoteID,
 		}
-		if host, port, err := net.SplitHostPort(c.Address()); err == nil {
-			one.Conn.IP = host
-			if n, err := strconv.Atoi(port); err == nil {
-				one.Conn.Port = n
-			}
-		}
+		one.Conn.IP, one.Conn.Port = splitAddress(c.Address())
 		list = append(list, one)
 	}
 	return list
 }
 
-// GatewayAccounts is the interest on a connection to another cluster.
-func (s *source) GatewayAccounts(id uint64, name string, subs, detail bool) []sysapi.GatewayAccount {
-	if s.gateways == nil {
+// GatewayAccounts returns the interest on a connection to another cluster.
+func (s *Source) GatewayAccounts(id uint64, name string, subs, detail bool) []sysapi.GatewayAccount {
+	if s.srv.Gateways == nil {
 		return nil
 	}
-	at := slices.IndexFunc(s.gateways.Conns(), func(c *gateway.Conn) bool { return c.ID == id })
+	at := slices.IndexFunc(s.srv.Gateways.Conns(), func(c *gateway.Conn) bool { return c.ID == id })
 	if at < 0 {
 		return nil
 	}
-	c := s.gateways.Conns()[at]
+	c := s.srv.Gateways.Conns()[at]
 	byName := make(map[string]*sysapi.GatewayAccount)
 	add := func(account string, in gateway.Interest) {
 		if name == "" || name == account {
@@ -90,43 +84,30 @@ func describeInterest(a *sysapi.GatewayAccount, cid uint64, sub *sublist.Sub, su
 	}
 }
 
-// countGateways sums over the gateways.
-func (s *source) countGateways(v *sysapi.Varz) {
-	t := s.gateways.Totals()
-	in := sysapi.MsgBytes{Msgs: t.InMsgs.Load(), Bytes: t.InBytes.Load()}
-	out := sysapi.MsgBytes{Msgs: t.OutMsgs.Load(), Bytes: t.OutBytes.Load()}
-	for _, c := range s.gateways.Conns() {
+// ReportGateways adds the traffic of the gateways to /varz, and the gateway block with the actual port and the addresses
+// found so far.
+func (s *Source) ReportGateways(o *config.Options, all *sysapi.Varz) {
+	all.SlowConsumerStats.Gateways, all.StaleStats.Gateways = addTotals(all, s.srv.Gateways.Totals())
+	for _, c := range s.srv.Gateways.Conns() {
 		d := c.Describe()
-		in.Msgs, in.Bytes = in.Msgs+d.In.Msgs, in.Bytes+d.In.Bytes
-		out.Msgs, out.Bytes = out.Msgs+d.Out.Msgs, out.Bytes+d.Out.Bytes
+		addTraffic(all, d.In, d.Out)
 	}
-	v.SlowConsumerStats.Gateways, v.StaleStats.Gateways = addTotals(v, in, out, &t.Slow, &t.Stale)
-}
-
-// reportGateways shows the configuration, with the actual port and the addresses found so far.
-func (s *source) reportGateways(o *Options, all *sysapi.Varz) {
-	s.countGateways(all)
 	g, v := &o.Gateway, &all.Gateway
 	*v = sysapi.GatewayVarz{
 		Name: g.Name, Host: g.Host, Port: g.Port, AuthTimeoutSeconds: g.AuthTimeout.Seconds(), TLSTimeoutSeconds: config.DefaultTLSTimeout.Seconds(),
 		Advertise: g.Advertise, ConnectRetries: g.ConnectRetries, RejectUnknown: g.RejectUnknown,
 	}
-	if a, ok := (*Server)(s).GatewayAddr().(*net.TCPAddr); ok {
+	if a, ok := s.srv.Gateways.Addr().(*net.TCPAddr); ok {
 		v.Port = a.Port
 	}
 	if g.TLS != nil {
 		v.TLSTimeoutSeconds, v.TLSRequired, v.TLSVerify = g.TLS.Timeout.Seconds(), true, true
-		if cfg := s.gateways.Config(); cfg != nil {
-			v.TLSCertNotAfter = earliestExpiry(cfg.TLS)
+		if cfg := s.srv.Gateways.Config(); cfg != nil {
+			v.TLSCertNotAfter = EarliestExpiry(cfg.TLS)
 		}
 	}
-	if g.WriteDeadline != o.WriteDeadline {
-		v.WriteDeadlineNanos = int64(g.WriteDeadline)
-	}
-	if g.WriteTimeout != "default" {
-		v.WriteTimeout = g.WriteTimeout
-	}
-	known := s.gateways.Known()
+	v.WriteDeadlineNanos, v.WriteTimeout = writePolicy(o, g.WriteDeadline, g.WriteTimeout)
+	known := s.srv.Gateways.Known()
 	for _, r := range g.Remotes {
 		one := sysapi.RemoteGatewayVarz{Name: r.Name, URLs: known[r.Name]}
 		if r.TLS != nil {
@@ -142,7 +123,7 @@ func (s *source) reportGateways(o *Options, all *sysapi.Varz) {
 }
 
 // GatewayLinks lists the connections to other clusters for metrics.
-func (s *source) GatewayLinks() []sysapi.RouteInfo {
+func (s *Source) GatewayLinks() []sysapi.RouteInfo {
 	list := s.Gateways()
 	out := make([]sysapi.RouteInfo, 0, len(list))
 	for i := range list {

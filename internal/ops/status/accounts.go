@@ -1,4 +1,4 @@
-package server
+package status
 
 import (
 	"slices"
@@ -7,13 +7,14 @@ import (
 
 	"dunlin/internal/core/account"
 	"dunlin/internal/core/mapping"
+	"dunlin/internal/core/perm"
 	"dunlin/internal/ops/config"
 	"dunlin/internal/ops/system"
 	"dunlin/internal/proto/sysapi"
 )
 
-func (s *source) SystemAccount() string {
-	for _, a := range s.tenants.all() {
+func (s *Source) SystemAccount() string {
+	for _, a := range s.srv.Accounts() {
 		if a.IsSystem {
 			return a.Name
 		}
@@ -21,29 +22,29 @@ func (s *source) SystemAccount() string {
 	return ""
 }
 
-func (s *source) Accounts() (names []string) {
-	for _, a := range s.tenants.all() {
+func (s *Source) Accounts() (names []string) {
+	for _, a := range s.srv.Accounts() {
 		names = append(names, a.Name)
 	}
 	return names
 }
 
-func (s *source) Account(name string) (info sysapi.AccountInfo, ok bool) {
-	a := s.tenants.get(name)
+func (s *Source) Account(name string) (info sysapi.AccountInfo, ok bool) {
+	a := s.srv.Account(name)
 	if a == nil || name == "" {
 		return info, false
 	}
 	info = sysapi.AccountInfo{
-		Name: a.Name, IsSystem: a.IsSystem, Complete: true, UpdateTime: s.start, NameTag: a.Name,
+		Name: a.Name, IsSystem: a.IsSystem, Complete: true, UpdateTime: s.srv.Start, NameTag: a.Name,
 		ClientCount: int(a.Connections()), LeafCount: s.numLeaves(a), SubCount: uint32(a.Subs.Count()),
 	}
-	if e := s.streams.engine.Load(); e != nil {
+	if e := s.srv.Streams(); e != nil {
 		info.JetStream = e.Serves(name)
 	}
 	st := s.Sublist(name)
 	info.Sublist = &st
 	info.Mappings = s.mappingsOf(name)
-	for _, o := range s.opts.Load().Accounts {
+	for _, o := range s.srv.Options().Accounts {
 		if o.Name == name {
 			info.Exports = exportsOf(o)
 		}
@@ -55,12 +56,12 @@ func (s *source) Account(name string) (info sysapi.AccountInfo, ok bool) {
 	return info, true
 }
 
-// addClaims adds what the JWT of an account says.
-func (s *source) addClaims(info *sysapi.AccountInfo) {
-	if s.operator == nil {
+// addClaims adds the contents of an account's JWT.
+func (s *Source) addClaims(info *sysapi.AccountInfo) {
+	if s.srv.Operator == nil {
 		return
 	}
-	a, c := s.operator.Account(info.Name), s.operator.Directory.Current(info.Name)
+	a, c := s.srv.Operator.Account(info.Name), s.srv.Operator.Directory.Current(info.Name)
 	if a == nil || c == nil {
 		return
 	}
@@ -110,8 +111,8 @@ func importsOf(im *account.Imports) (list []sysapi.ImportInfo) {
 	return list
 }
 
-func (s *source) mappingsOf(name string) map[string][]sysapi.MapTo {
-	o := s.opts.Load()
+func (s *Source) mappingsOf(name string) map[string][]sysapi.MapTo {
+	o := s.srv.Options()
 	var list []mapping.Rule
 	if name == account.Global {
 		list = o.Mappings
@@ -121,8 +122,8 @@ func (s *source) mappingsOf(name string) map[string][]sysapi.MapTo {
 			list = a.Mappings
 		}
 	}
-	if s.operator != nil {
-		if a := s.operator.Account(name); a != nil {
+	if s.srv.Operator != nil {
+		if a := s.srv.Operator.Account(name); a != nil {
 			list = a.Mappings
 		}
 	}
@@ -138,13 +139,13 @@ func (s *source) mappingsOf(name string) map[string][]sysapi.MapTo {
 	return out
 }
 
-func (s *source) AccountStats(names ...string) []sysapi.AccountStat {
+func (s *Source) AccountStats(names ...string) []sysapi.AccountStat {
 	var list []*account.Account
 	if len(names) == 0 {
-		list = s.tenants.all()
+		list = s.srv.Accounts()
 	}
 	for _, name := range names {
-		if a := s.tenants.get(name); a != nil && name != "" {
+		if a := s.srv.Account(name); a != nil && name != "" {
 			list = append(list, a)
 		}
 	}
@@ -162,17 +163,54 @@ func (s *source) AccountStats(names ...string) []sysapi.AccountStat {
 			st.Throttled = &t
 		}
 	}
-	for _, c := range s.clients.all() {
+	for _, c := range s.srv.Clients() {
 		st := at[c.Account()]
 		if st == nil {
 			continue
 		}
 		in, out := c.InAccount()
-		st.Received.Msgs += in.Msgs
-		st.Received.Bytes += in.Bytes
-		st.Sent.Msgs += out.Msgs
-		st.Sent.Bytes += out.Bytes
+		add(&st.Received.MsgBytes, sysapi.MsgBytes(in))
+		add(&st.Sent.MsgBytes, sysapi.MsgBytes(out))
 	}
 	s.countLeaves(at)
 	return out
+}
+
+// User returns what a client may know about its own user.
+func (s *Source) User(id uint64) (info sysapi.UserInfo) {
+	c := s.srv.Client(id)
+	if c == nil || c.Identity() == nil {
+		return info
+	}
+	who := c.Identity()
+	info.Permissions = userPermissions(who.RawPermissions)
+	if who.Signed != nil {
+		info.UserName = who.Signed.User.Name
+	}
+	if !who.Until.IsZero() {
+		info.Expires = time.Until(who.Until).Truncate(time.Second)
+	}
+	return info
+}
+
+// userPermissions returns p in the format for clients, or nil if p allows everything.
+func userPermissions(p *perm.Permissions) *sysapi.UserPermissions {
+	if p == nil {
+		return nil
+	}
+	out := &sysapi.UserPermissions{Publish: &sysapi.SubjectPermission{}, Subscribe: &sysapi.SubjectPermission{}}
+	if p.Publish != nil {
+		out.Publish.Allow, out.Publish.Deny = p.Publish.Allow, p.Publish.Deny
+	}
+	if p.Subscribe != nil {
+		out.Subscribe.Allow, out.Subscribe.Deny = p.Subscribe.Allow, p.Subscribe.Deny
+	}
+	if p.Responses != nil {
+		out.Responses = &sysapi.ResponsePermission{MaxMsgs: p.Responses.MaxMsgs, Expires: p.Responses.Expires}
+	}
+	return out
+}
+
+func add(sum *sysapi.MsgBytes, n sysapi.MsgBytes) {
+	sum.Msgs, sum.Bytes = sum.Msgs+n.Msgs, sum.Bytes+n.Bytes
 }

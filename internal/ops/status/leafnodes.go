@@ -1,10 +1,9 @@
-package server
+package status
 
 import (
 	"cmp"
 	"net"
 	"slices"
-	"strconv"
 
 	"dunlin/internal/core/account"
 	"dunlin/internal/core/sublist"
@@ -14,12 +13,12 @@ import (
 )
 
 // Leaves implements monitor.Source.
-func (s *source) Leaves(account string, subs bool) []sysapi.Leaf {
+func (s *Source) Leaves(account string, subs bool) []sysapi.Leaf {
 	list := []sysapi.Leaf{}
-	if s.leaves == nil {
+	if s.srv.Leaves == nil {
 		return list
 	}
-	for _, c := range s.leaves.Conns() {
+	for _, c := range s.srv.Leaves.Conns() {
 		d := c.Describe()
 		if account != "" && account != d.Account {
 			continue
@@ -28,12 +27,7 @@ func (s *source) Leaves(account string, subs bool) []sysapi.Leaf {
 			Cid: c.ID, Name: d.Name, IsSpoke: !d.Leaf, Account: d.Account, RTT: sysapi.RTT(d.RTT),
 			InMsgs: d.In.Msgs, InBytes: d.In.Bytes, OutMsgs: d.Out.Msgs, OutBytes: d.Out.Bytes, NumSubs: uint32(c.NumSubs()), Compression: d.Compression, WebSocket: d.WebSocket,
 		}
-		if host, port, err := net.SplitHostPort(c.Address()); err == nil {
-			one.IP = host
-			if n, err := strconv.Atoi(port); err == nil {
-				one.Port = n
-			}
-		}
+		one.IP, one.Port = splitAddress(c.Address())
 		if subs {
 			c.Subs(func(_ string, sub *sublist.Sub) bool {
 				one.Subs = append(one.Subs, sub.Subject())
@@ -46,42 +40,34 @@ func (s *source) Leaves(account string, subs bool) []sysapi.Leaf {
 	return list
 }
 
-// reportLeafNodes shows the configuration, with the actual port and the state of each hub.
-func (s *source) reportLeafNodes(o *Options, all *sysapi.Varz) {
-	t := s.leaves.Totals()
-	in := sysapi.MsgBytes{Msgs: t.InMsgs.Load(), Bytes: t.InBytes.Load()}
-	out := sysapi.MsgBytes{Msgs: t.OutMsgs.Load(), Bytes: t.OutBytes.Load()}
-	conns := s.leaves.Conns()
+// ReportLeafNodes adds the traffic of leaf nodes to /varz, and the leafnodes block with the actual port and the state
+// of each hub.
+func (s *Source) ReportLeafNodes(o *config.Options, all *sysapi.Varz) {
+	all.SlowConsumerStats.Leafs, all.StaleStats.Leafs = addTotals(all, s.srv.Leaves.Totals())
+	conns := s.srv.Leaves.Conns()
 	for _, c := range conns {
 		d := c.Describe()
-		in.Msgs, in.Bytes = in.Msgs+d.In.Msgs, in.Bytes+d.In.Bytes
-		out.Msgs, out.Bytes = out.Msgs+d.Out.Msgs, out.Bytes+d.Out.Bytes
+		addTraffic(all, d.In, d.Out)
 	}
 	all.Leafs = len(conns)
-	all.SlowConsumerStats.Leafs, all.StaleStats.Leafs = addTotals(all, in, out, &t.Slow, &t.Stale)
 	l, v := &o.LeafNodes, &all.LeafNode
-	if at, ok := s.leaves.Addr().(*net.TCPAddr); ok {
+	if at, ok := s.srv.Leaves.Addr().(*net.TCPAddr); ok {
 		v.Host, v.Port, v.AuthTimeoutSeconds, v.TLSTimeoutSeconds = l.Host, at.Port, l.AuthTimeout.Seconds(), config.DefaultTLSTimeout.Seconds()
 		if l.TLS != nil {
 			v.TLSTimeoutSeconds, v.TLSRequired, v.TLSVerify = l.TLS.Timeout.Seconds(), true, l.TLS.Verify
-			v.TLSOCSPPeerVerify = checksRevocation(l.TLS)
-			if cfg := s.leaves.Config(); cfg != nil {
-				v.TLSCertNotAfter = earliestExpiry(cfg.TLS)
+			v.TLSOCSPPeerVerify = ChecksRevocation(l.TLS)
+			if cfg := s.srv.Leaves.Config(); cfg != nil {
+				v.TLSCertNotAfter = EarliestExpiry(cfg.TLS)
 			}
 		}
 	}
-	if l.WriteDeadline != o.WriteDeadline {
-		v.WriteDeadlineNanos = int64(l.WriteDeadline)
-	}
-	if l.WriteTimeout != "default" {
-		v.WriteTimeout = l.WriteTimeout
-	}
+	v.WriteDeadlineNanos, v.WriteTimeout = writePolicy(o, l.WriteDeadline, l.WriteTimeout)
 	for _, r := range l.Remotes {
 		if r.Disabled {
 			v.Remotes = append(v.Remotes, remoteVarz(&leafnode.Hub{Remote: &leafnode.Remote{URLs: r.URLs, Account: r.Account}}, true))
 		}
 	}
-	for _, h := range s.leaves.Hubs() {
+	for _, h := range s.srv.Leaves.Hubs() {
 		v.Remotes = append(v.Remotes, remoteVarz(&h, false))
 	}
 }
@@ -102,12 +88,12 @@ func remoteVarz(h *leafnode.Hub, disabled bool) sysapi.RemoteLeafVarz {
 	return v
 }
 
-// numLeaves is how many connections to leaf nodes and hubs an account has.
-func (s *source) numLeaves(a *account.Account) (n int) {
-	if s.leaves == nil {
+// numLeaves returns how many connections to leaf nodes and hubs an account has.
+func (s *Source) numLeaves(a *account.Account) (n int) {
+	if s.srv.Leaves == nil {
 		return 0
 	}
-	for _, c := range s.leaves.Conns() {
+	for _, c := range s.srv.Leaves.Conns() {
 		if c.BelongsTo() == a {
 			n++
 		}
@@ -116,28 +102,45 @@ func (s *source) numLeaves(a *account.Account) (n int) {
 }
 
 // countLeaves adds the connections to leaf nodes and hubs to the statistics of their accounts.
-func (s *source) countLeaves(at map[*account.Account]*sysapi.AccountStat) {
-	if s.leaves == nil {
+func (s *Source) countLeaves(at map[*account.Account]*sysapi.AccountStat) {
+	if s.srv.Leaves == nil {
 		return
 	}
-	add := func(st *sysapi.AccountStat, in, out sysapi.MsgBytes) {
-		for _, n := range []*sysapi.MsgBytes{&st.Received.MsgBytes, &st.Received.Leafs} {
-			n.Msgs, n.Bytes = n.Msgs+in.Msgs, n.Bytes+in.Bytes
-		}
-		for _, n := range []*sysapi.MsgBytes{&st.Sent.MsgBytes, &st.Sent.Leafs} {
-			n.Msgs, n.Bytes = n.Msgs+out.Msgs, n.Bytes+out.Bytes
-		}
+	count := func(st *sysapi.AccountStat, in, out sysapi.MsgBytes) {
+		add(&st.Received.MsgBytes, in)
+		add(&st.Received.Leafs, in)
+		add(&st.Sent.MsgBytes, out)
+		add(&st.Sent.Leafs, out)
 	}
 	for a, st := range at {
 		past := &a.Leaves.Past
-		add(st, sysapi.MsgBytes{Msgs: past.InMsgs.Load(), Bytes: past.InBytes.Load()}, sysapi.MsgBytes{Msgs: past.OutMsgs.Load(), Bytes: past.OutBytes.Load()})
+		count(st, sysapi.MsgBytes{Msgs: past.InMsgs.Load(), Bytes: past.InBytes.Load()}, sysapi.MsgBytes{Msgs: past.OutMsgs.Load(), Bytes: past.OutBytes.Load()})
 	}
-	for _, c := range s.leaves.Conns() {
+	for _, c := range s.srv.Leaves.Conns() {
 		if st := at[c.BelongsTo()]; st != nil {
 			d := c.Describe()
 			st.LeafNodes++
 			st.TotalConns++
-			add(st, sysapi.MsgBytes(d.In), sysapi.MsgBytes(d.Out))
+			count(st, sysapi.MsgBytes(d.In), sysapi.MsgBytes(d.Out))
 		}
 	}
+}
+
+// LeafEvent is a connection to a leaf node or hub, as events describe it.
+type LeafEvent struct{ *leafnode.Conn }
+
+// About implements system.Client.
+func (e LeafEvent) About() sysapi.ClientInfo {
+	d := e.Describe()
+	info := sysapi.ClientInfo{
+		Start: &d.Start, ID: e.ID, Account: d.Account, User: d.User, Name: d.Name, Version: d.Version, RTT: d.RTT, NameTag: d.Account, Kind: sysapi.KindLeafnode,
+	}
+	info.Host, _ = splitAddress(e.Address())
+	return info
+}
+
+// Counts implements system.Client.
+func (e LeafEvent) Counts() (sent, received sysapi.MsgBytes) {
+	d := e.Describe()
+	return sysapi.MsgBytes(d.In), sysapi.MsgBytes(d.Out)
 }
