@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"net"
@@ -80,24 +81,15 @@ func linkPolicy(writeTimeout string) conn.Policy {
 // current configuration, nil before the start.
 func (r *rules) secure(block string, kind ocsp.Kind, cfg *link.Config, door authn.LinkConfig, t *tlsconf.Options, old *link.Config) (err error) {
 	cfg.User, cfg.Password = door.Shown()
-	var before *authn.Link
-	if old != nil {
-		before = old.Door
-	}
-	if cfg.Door, err = authn.NewLink(door, before); err != nil {
+	old = cmp.Or(old, &link.Config{})
+	if cfg.Door, err = authn.NewLink(door, old.Door); err != nil {
 		return fmt.Errorf("%s.authorization: %w", block, err)
 	}
 	if t == nil {
 		return nil
 	}
-	if cfg.TLS, err = r.buildTLS(block+".tls", kind, t); err != nil {
+	if cfg.TLS, cfg.PinnedCerts, err = r.listenerTLS(block+".tls", kind, t, old.TLS); err != nil {
 		return fmt.Errorf("%s: %w", block, err)
-	}
-	if cfg.PinnedCerts, err = tlsconf.ParsePins(t.PinnedCerts); err != nil {
-		return fmt.Errorf("%s: %w", block, err)
-	}
-	if old != nil {
-		r.renews(block+".tls", t, old.TLS, cfg.TLS)
 	}
 	cfg.ClientTLS, cfg.TLSTimeout = link.ClientTLS(cfg.TLS, t.Insecure), t.Timeout
 	return nil
@@ -159,9 +151,9 @@ func (s *Server) meshOptions(opts *Options) mesh.Options {
 		out.Addresses = append(out.Addresses, addr)
 		out.AdvertisedURL = "nats-route://" + addr + "/"
 	}
-	out.ClientURLs = clientAddresses(opts.Host, opts.ClientAdvertise, s.clientPort(opts))
+	out.ClientURLs = clientAddresses(opts.Host, opts.ClientAdvertise, s.nats.clientPort(opts))
 	if w := &opts.WebSocket; w.Enabled() {
-		out.WSClientURLs = clientAddresses(w.Host, w.Advertise, s.webPort(opts))
+		out.WSClientURLs = clientAddresses(w.Host, w.Advertise, s.webSocket.port(w.Port))
 	}
 	if a, ok := s.MQTTAddr().(*net.TCPAddr); ok {
 		out.MQTTURLs = clientAddresses(opts.MQTT.Host, "", a.Port)

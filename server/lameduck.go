@@ -82,7 +82,9 @@ func (s *Server) sendAway() {
 const lastMax, lastLook = 3 * time.Second, 10 * time.Millisecond
 
 // LameDuck reports whether the server is in lame duck mode, which ends with the shutdown.
-func (s *Server) LameDuck() bool {
+func (s *Server) LameDuck() bool { return s.lameDuck() }
+
+func (s *env) lameDuck() bool {
 	s.life.Lock()
 	defer s.life.Unlock()
 	return s.phase == lame

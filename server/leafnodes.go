@@ -145,11 +145,11 @@ func (s *Server) compileLeafNodes(r *rules) error {
 			return fmt.Errorf("websocket: %w", err)
 		}
 	}
-	if cfg.Auth, err = s.leafAuth(r); err != nil {
+	if cfg.Auth, err = r.leafAuth(); err != nil {
 		return fmt.Errorf("leafnodes: %w", err)
 	}
 	if t := o.TLS; t != nil {
-		if cfg.TLS, err = r.buildTLS("leafnodes.tls", ocsp.Leaf, t); err != nil {
+		if cfg.TLS, cfg.PinnedCerts, err = r.listenerTLS("leafnodes.tls", ocsp.Leaf, t, nil); err != nil {
 			return fmt.Errorf("leafnodes: %w", err)
 		}
 		if before := s.leaves.Config(); before != nil {
@@ -157,9 +157,6 @@ func (s *Server) compileLeafNodes(r *rules) error {
 		}
 		cfg.Info.TLSVerify, cfg.TLSTimeout = t.Verify, t.Timeout
 		cfg.TLSFirst, cfg.TLSFallback = t.HandshakeFirst, t.HandshakeFirstFallback
-		if cfg.PinnedCerts, err = tlsconf.ParsePins(t.PinnedCerts); err != nil {
-			return fmt.Errorf("leafnodes: %w", err)
-		}
 	}
 	for _, to := range o.Remotes {
 		one, err := r.compileRemote(to)
@@ -177,21 +174,17 @@ func (s *Server) compileLeafNodes(r *rules) error {
 
 // leafAuth decides which leaf nodes may connect: the users of the leafnodes block or, if it has none, those for
 // clients.
-func (s *Server) leafAuth(r *rules) (*authn.Authenticator, error) {
+func (r *rules) leafAuth() (*authn.Authenticator, error) {
 	auth, o := r.opts.Auth, &r.opts.LeafNodes
 	if len(o.Auth.Users) > 0 {
 		auth = o.Auth
 	}
 	auth.VerifyAndMap = o.TLS != nil && o.TLS.VerifyAndMap
-	a, err := authn.New(&auth)
-	if err != nil {
-		return nil, err
-	}
-	s.identifyBy(a, r)
-	if len(o.Auth.Users) > 0 { // no other port accepts these
+	a, err := r.newAuthenticator(&auth)
+	if err == nil && len(o.Auth.Users) > 0 { // no other port accepts these users
 		a.UseCertificates()
 	}
-	return a, nil
+	return a, err
 }
 
 // compileRemote prepares a remote.

@@ -9,7 +9,6 @@ import (
 	"strconv"
 	"time"
 
-	"dunlin/internal/base/netx"
 	"dunlin/internal/core/account"
 	"dunlin/internal/ops/status"
 	"dunlin/internal/peer/client"
@@ -28,87 +27,61 @@ func where(host string, at net.Addr) string {
 	return at.String()
 }
 
+// natsPort is the listener for NATS clients.
+type natsPort struct {
+	listener
+	host *host
+}
+
+// clientPort returns the port for clients, whether or not it is open. It is 0 with DontListen, and until the system has
+// chosen it.
+func (p *natsPort) clientPort(opts *Options) int {
+	if opts.DontListen {
+		return 0
+	}
+	return p.port(opts.Port)
+}
+
 // pickPort opens the client port early if the system chooses it. The first INFO to another server contains the
 // addresses for clients, and a nats-server ignores later changes. Until listen accepts clients, none of them knows the
 // port.
-func (s *Server) pickPort(opts *Options) error {
+func (p *natsPort) pickPort(opts *Options) error {
 	if opts.DontListen || opts.Port > 0 {
 		return nil
 	}
-	_, err := s.bind(opts)
-	return err
+	return p.open(opts)
 }
 
-// bind opens the client port, unless it is already open.
-func (s *Server) bind(opts *Options) (net.Listener, error) {
-	s.life.Lock()
-	l := s.listener
-	s.life.Unlock()
-	if l != nil {
-		return l, nil
+// open opens the client port, unless it is already open.
+func (p *natsPort) open(opts *Options) error {
+	switch {
+	case p.addr() != nil:
+		return nil
+	case !p.serving():
+		return errShutDown
 	}
-	addr := net.JoinHostPort(opts.Host, strconv.Itoa(max(opts.Port, 0)))
-	l, err := netx.Listen(addr)
-	if err != nil {
-		return nil, fmt.Errorf("listen for clients on %s: %w", addr, err)
-	}
-	s.life.Lock()
-	if s.phase != running {
-		s.life.Unlock()
-		s.logClose("client listener", l.Close())
-		return nil, errShutDown
-	}
-	s.listener = l
-	if a, ok := l.Addr().(*net.TCPAddr); ok {
-		s.port = a.Port
-	}
-	s.life.Unlock()
-	return l, nil
+	return p.bind(opts.Host, opts.Port)
 }
 
 // listen accepts clients.
-func (s *Server) listen(opts *Options) error {
+func (p *natsPort) listen(opts *Options) error {
 	if opts.DontListen {
 		return nil
 	}
-	l, err := s.bind(opts)
-	if err != nil {
+	if err := p.open(opts); err != nil {
 		return err
 	}
-	done := make(chan struct{})
-	s.life.Lock()
-	s.accepts = done
-	s.life.Unlock()
-	s.refreshInfo()
-	s.log.Info("Listening for client connections on " + where(opts.Host, l.Addr()))
-	s.sayHowClientsConnect(opts)
-	s.group.Go("accept", func(ctx context.Context) {
-		defer close(done)
-		netx.AcceptAll(ctx, l, func(nc net.Conn) { s.admit(nc, client.Standard) }, func(err error, pause time.Duration) {
-			s.log.Error("Cannot accept a client; trying again", "error", err, "after", pause)
-		})
-	})
+	p.infoChanged()
+	p.log.Info("Listening for client connections on " + where(opts.Host, p.lastAddr()))
+	p.sayHowClientsConnect(opts)
+	p.accept(func(nc net.Conn) { p.host.admit(nc, client.Standard) })
 	return nil
 }
 
-// stopListening closes the port. When it returns, no more client is being accepted.
-func (s *Server) stopListening() {
-	s.life.Lock()
-	l, accepts := s.listener, s.accepts
-	s.listener = nil
-	s.life.Unlock()
-	if l != nil {
-		s.logClose("client listener", l.Close())
-	}
-	if l != nil && accepts != nil {
-		<-accepts
-	}
-}
-
 // sayHowClientsConnect logs the requirements for clients, in nats-server's words.
-func (s *Server) sayHowClientsConnect(opts *Options) {
+func (p *natsPort) sayHowClientsConnect(opts *Options) {
 	if opts.ProxyProtocol {
-		s.log.Info("PROXY protocol enabled for client connections")
+		p.log.Info("PROXY protocol enabled for client connections")
 	}
 	t := opts.TLS
 	if t == nil {
@@ -116,34 +89,13 @@ func (s *Server) sayHowClientsConnect(opts *Options) {
 	}
 	firstOnly := t.HandshakeFirst && t.HandshakeFirstFallback == 0
 	if opts.AllowNonTLS && !firstOnly {
-		s.log.Info("TLS available for client connections")
+		p.log.Info("TLS available for client connections")
 	} else {
-		s.log.Info("TLS required for client connections")
+		p.log.Info("TLS required for client connections")
 	}
 	if firstOnly {
-		s.log.Warn("Clients that do not begin with the TLS handshake (\"TLS Handshake First\") will fail to connect")
+		p.log.Warn("Clients that do not begin with the TLS handshake (\"TLS Handshake First\") will fail to connect")
 	}
-}
-
-// admit serves nc as a client, unless the limit is reached.
-func (s *Server) admit(nc net.Conn, typ client.Type) bool {
-	return s.welcome(client.New(nc, s.clients.nextID(), typ, (*host)(s), s.group, &s.limits))
-}
-
-// welcome serves c, unless the limit is reached.
-func (s *Server) welcome(c *client.Client) bool {
-	s.status.Totals.Connections.Add(1)
-	ok, closed := s.clients.admit(c, maxConns(s.opts.Load().MaxConn))
-	name, serve := "client", c.Run
-	if !ok {
-		name, serve = "refuse", func(context.Context) { c.Refuse(sysapi.MaxConnectionsExceeded, wire.TextMaxConnections) }
-	}
-	if closed || !s.group.Go(name, serve) {
-		s.logClose("refused client", c.Discard(sysapi.ServerShutdown))
-		s.clients.remove(c.ID())
-		return false
-	}
-	return true
 }
 
 // InProcessConn connects a client within this process, without a socket. nats.InProcessServer calls it. The
@@ -153,7 +105,7 @@ func (s *Server) InProcessConn() (net.Conn, error) {
 		return nil, ErrNotRunning
 	}
 	ours, theirs := net.Pipe()
-	if !s.admit(ours, client.InProcess) {
+	if !(*host)(s).admit(ours, client.InProcess) {
 		return nil, errors.Join(ErrNotRunning, theirs.Close())
 	}
 	return theirs, nil
@@ -161,6 +113,27 @@ func (s *Server) InProcessConn() (net.Conn, error) {
 
 // host is the server as seen by its clients.
 type host Server
+
+// admit serves nc as a client, unless the limit is reached.
+func (h *host) admit(nc net.Conn, typ client.Type) bool {
+	return h.welcome(client.New(nc, h.clients.nextID(), typ, h, h.group, &h.limits))
+}
+
+// welcome serves c, unless the limit is reached.
+func (h *host) welcome(c *client.Client) bool {
+	h.status.Totals.Connections.Add(1)
+	ok, closed := h.clients.admit(c, maxConns(h.opts.Load().MaxConn))
+	name, serve := "client", c.Run
+	if !ok {
+		name, serve = "refuse", func(context.Context) { c.Refuse(sysapi.MaxConnectionsExceeded, wire.TextMaxConnections) }
+	}
+	if closed || !h.group.Go(name, serve) {
+		h.logClose("refused client", c.Discard(sysapi.ServerShutdown))
+		h.clients.remove(c.ID())
+		return false
+	}
+	return true
+}
 
 func (h *host) Config() *client.Config { return h.cfg.Load() }
 

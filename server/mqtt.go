@@ -1,226 +1,136 @@
 package server
 
 import (
-	"context"
-	"crypto/tls"
+	"cmp"
 	"fmt"
 	"math/rand/v2"
 	"net"
-	"reflect"
-	"strconv"
 	"sync/atomic"
-	"time"
 
-	"dunlin/internal/base/netx"
-	"dunlin/internal/base/tlsconf"
 	"dunlin/internal/base/version"
 	"dunlin/internal/core/mesh"
-	"dunlin/internal/engine/authn"
-	"dunlin/internal/engine/ocsp"
 	"dunlin/internal/ops/status"
 	"dunlin/internal/peer/client"
+	"dunlin/internal/peer/conn"
 	"dunlin/internal/peer/mqtt"
 	"dunlin/internal/proto/routewire"
 	"dunlin/internal/proto/sysapi"
 )
 
-// mqttPort is the port for MQTT clients.
+// mqttPort is the listener for MQTT clients.
 type mqttPort struct {
-	on     bool // it is configured; only a restart can change that
-	policy atomic.Pointer[loginPolicy]
-	cfg    atomic.Pointer[client.Config]
-	web    atomic.Pointer[client.Config] // of clients over WebSocket
-	at     atomic.Pointer[listening]
-	hubs   atomic.Pointer[mqtt.Service] // nil before the start
+	listener
+	on       bool     // MQTT is configured; only a restart can change that
+	tcp, web mqttHost // for the clients of this port, and for MQTT clients over WebSocket
+	tenants  *tenants
+	streams  *streams
+	service  atomic.Pointer[mqtt.Service] // nil before the start
 }
 
-// listening is an open port.
-type listening struct {
-	listener net.Listener
-	done     chan struct{} // closed when nobody is being accepted any more
-}
-
-// loginPolicy is what differs from the port for NATS clients.
-type loginPolicy struct {
-	auth       *authn.Authenticator
-	timeout    time.Duration // of a login
-	tls        *tls.Config
-	tlsTimeout time.Duration
-	pins       tlsconf.Pins
-}
-
-// configure derives the configuration of MQTT clients from that of the others.
-func (p *mqttPort) configure(from *client.Config) {
-	policy := p.policy.Load()
-	if policy == nil {
-		return
-	}
-	cfg := *from
-	cfg.Auth, cfg.AuthTimeout = policy.auth, policy.timeout
-	cfg.TLS, cfg.TLSTimeout, cfg.PinnedCerts, cfg.TLSRate = policy.tls, policy.tlsTimeout, policy.pins, nil
-	cfg.ProxyProtocol = false
-	p.cfg.Store(&cfg)
-}
-
-// configureWeb derives that of clients over WebSocket, whose certificates pins are for.
-func (p *mqttPort) configureWeb(pins tlsconf.Pins) {
-	if from := p.cfg.Load(); from != nil {
-		cfg := *from
-		cfg.PinnedCerts = pins
-		p.web.Store(&cfg)
-	}
-}
-
-// mqttHost is what an MQTT client sees of the server.
-type mqttHost struct{ *host }
-
-// Config implements client.Host.
-func (h mqttHost) Config() *client.Config { return h.mqtt.cfg.Load() }
-
-// webMQTTHost is mqttHost for a client over WebSocket.
-type webMQTTHost struct{ mqttHost }
-
-// Config implements client.Host.
-func (h webMQTTHost) Config() *client.Config { return h.mqtt.web.Load() }
-
-// Elsewhere implements mqtt.Host.
-func (h mqttHost) Elsewhere() string {
-	return h.elsewhere(func(u *mesh.ClientURLs) []string { return u.MQTT })
+// mqttHost is the server as seen by an MQTT client.
+type mqttHost struct {
+	listenerHost
+	webSocket bool
 }
 
 // Elsewhere implements mqtt.Host.
-func (h webMQTTHost) Elsewhere() string {
-	return h.elsewhere(func(u *mesh.ClientURLs) []string { return u.WS })
-}
-
-// elsewhere is one of the addresses that of picks of those of other servers, "" unless this one is in lame duck mode.
-func (h mqttHost) elsewhere(of func(*mesh.ClientURLs) []string) string {
-	if h.cluster == nil || !(*Server)(h.host).LameDuck() {
+func (h *mqttHost) Elsewhere() string {
+	if h.cluster == nil || !h.lameDuck() {
 		return ""
 	}
-	urls := h.cluster.ClientURLs()
-	if urls == nil || len(of(urls)) == 0 {
+	all := cmp.Or(h.cluster.ClientURLs(), &mesh.ClientURLs{})
+	urls := all.MQTT
+	if h.webSocket {
+		urls = all.WS
+	}
+	if len(urls) == 0 {
 		return ""
 	}
-	return of(urls)[rand.IntN(len(of(urls)))]
+	return urls[rand.IntN(len(urls))]
 }
 
 // Service implements mqtt.Host.
-func (h mqttHost) Service() *mqtt.Service { return h.mqtt.hubs.Load() }
+func (h *mqttHost) Service() *mqtt.Service { return h.mqtt.service.Load() }
 
-// compileMQTT prepares the mqtt block.
-func (s *Server) compileMQTT(r *rules) (err error) {
+// compile prepares the mqtt block.
+func (p *mqttPort) compile(r *rules) error {
 	o := &r.opts.MQTT
-	policy := &loginPolicy{auth: r.auth, timeout: o.AuthTimeout}
-	if own := o.Auth(&r.opts.Auth); !reflect.DeepEqual(own, &r.opts.Auth) {
-		if policy.auth, err = authn.New(own); err != nil {
-			return fmt.Errorf("mqtt: %w", err)
-		}
-		s.identifyBy(policy.auth, r)
+	if _, err := p.compilePolicy(r, "mqtt.tls", o.TLS, o.Auth(&r.opts.Auth)); err != nil {
+		return fmt.Errorf("mqtt: %w", err)
 	}
+	return nil
+}
+
+// configure derives the configuration for MQTT clients from cfg, which is that of the client port. web is the policy of
+// the WebSocket port, or nil. Clients there log in as on the MQTT port, but with the certificates that web pins.
+func (p *mqttPort) configure(cfg *client.Config, o *MQTT, web *loginPolicy) {
+	own := p.policy.Load().derive(*cfg)
+	own.AuthTimeout, own.TLSTimeout = o.AuthTimeout, 0
 	if o.TLS != nil {
-		if policy.tls, err = r.buildTLS("mqtt.tls", ocsp.Client, o.TLS); err != nil {
-			return fmt.Errorf("mqtt: %w", err)
-		}
-		if policy.pins, err = tlsconf.ParsePins(o.TLS.PinnedCerts); err != nil {
-			return fmt.Errorf("mqtt: %w", err)
-		}
-		if old := s.mqtt.policy.Load(); old != nil {
-			r.renews("mqtt.tls", o.TLS, old.tls, policy.tls)
-		}
-		policy.tlsTimeout = o.TLS.Timeout
+		own.TLSTimeout = o.TLS.Timeout
 	}
-	r.then(func() { s.mqtt.policy.Store(policy) })
-	return nil
+	p.tcp.config.Store(own)
+	if web != nil {
+		overWeb := *own
+		overWeb.PinnedCerts = web.pins
+		p.web.config.Store(&overWeb)
+	}
 }
 
-func (s *Server) warnMQTT(opts *Options) {
+func (p *mqttPort) warn(opts *Options) {
 	if !opts.JetStream {
-		s.log.Warn("mqtt: without streams there are no persistent sessions, no retained messages and no QoS above 0; to have them, add jetstream: enabled")
+		p.log.Warn("mqtt: without streams there are no persistent sessions, no retained messages and no QoS above 0; to have them, add jetstream: enabled")
 	}
 }
 
-// bindMQTT opens the port, so that it can be announced to other servers. Clients wait until the server accepts them.
-func (s *Server) bindMQTT(opts *Options) error {
-	o := &opts.MQTT
-	addr := net.JoinHostPort(o.Host, strconv.Itoa(max(o.Port, 0)))
-	l, err := netx.Listen(addr)
-	if err != nil {
-		return fmt.Errorf("listen for MQTT clients on %s: %w", addr, err)
-	}
-	at := &listening{listener: l, done: make(chan struct{})}
-	close(at.done) // nobody is being accepted
-	s.mqtt.at.Store(at)
-	return nil
-}
+// open opens the port. This happens early, because its address is announced to other servers.
+func (p *mqttPort) open(opts *Options) error { return p.bind(opts.MQTT.Host, opts.MQTT.Port) }
 
-// listenMQTT accepts MQTT clients.
-func (s *Server) listenMQTT(opts *Options) error {
+// listen accepts MQTT clients.
+func (p *mqttPort) listen(opts *Options) error {
 	o := &opts.MQTT
-	s.mqtt.hubs.Store(mqtt.NewService(s.group, s.log, routewire.Hash(s.id), mqtt.Options{
-		Replicas: o.Replicas, SessionExpiry: o.SessionExpiry, Version: "dunlin version " + version.Dunlin, Start: s.start, Last: s.lastSequence,
-	}))
-	if e := s.streams.engine.Load(); e != nil {
-		for _, a := range s.tenants.all() {
+	service := mqtt.NewService(p.group, p.log, routewire.Hash(p.id), mqtt.Options{
+		Replicas: o.Replicas, SessionExpiry: o.SessionExpiry, Version: "dunlin version " + version.Dunlin, Start: p.start, Last: p.streams.lastSequence,
+	})
+	p.service.Store(service)
+	if e := p.streams.engine.Load(); e != nil {
+		for _, a := range p.tenants.all() {
 			if e.Has(a.Name, mqtt.SessionsStream) {
-				s.mqtt.hubs.Load().AddAccount(a) // who looks after its sessions may come before their clients
+				service.AddAccount(a) // stored sessions need attention even before their clients connect
 			}
 		}
 	}
-	l := s.mqtt.at.Load().listener
-	at := &listening{listener: l, done: make(chan struct{})}
-	s.mqtt.at.Store(at)
-	s.log.Info("Listening for MQTT clients on " + where(o.Host, l.Addr()))
-	accepting := s.group.Go("accept-mqtt", func(ctx context.Context) {
-		defer close(at.done)
-		netx.AcceptAll(ctx, l, func(nc net.Conn) {
-			s.welcome(mqtt.New(nc, s.clients.nextID(), client.MQTT, mqttHost{(*host)(s)}, s.group, &s.limits))
-		}, func(err error, pause time.Duration) {
-			s.log.Error("Cannot accept an MQTT client; trying again", "error", err, "after", pause)
-		})
+	p.log.Info("Listening for MQTT clients on " + where(o.Host, p.lastAddr()))
+	p.accept(func(nc net.Conn) {
+		h := &p.tcp
+		h.welcome(mqtt.New(nc, h.clients.nextID(), client.MQTT, h, h.group, &h.limits))
 	})
-	if !accepting {
-		close(at.done)
-	}
 	return nil
 }
 
-// lastSequence is the sequence of the newest message of a stream, if this server knows it without asking others.
-func (s *Server) lastSequence(account, stream string) (seq uint64, ok bool) {
-	if e := s.streams.engine.Load(); e != nil {
-		return e.Last(account, stream)
-	}
-	return 0, false
+// admitWebSocket serves w as an MQTT client, unless the limit is reached.
+func (p *mqttPort) admitWebSocket(w *conn.WebSocket) {
+	h := &p.web
+	c := mqtt.New(w.Conn, h.clients.nextID(), client.MQTTWeb, h, h.group, &h.limits)
+	c.Use(w, client.Cookies{})
+	h.welcome(c)
 }
 
-// stopMQTT closes the port. When it returns, no more MQTT client is being accepted.
-func (s *Server) stopMQTT() {
-	if at := s.mqtt.at.Load(); at != nil {
-		s.logClose("MQTT listener", at.listener.Close())
-		<-at.done
-	}
-}
-
-// endMQTT closes the port and all connections, as long as there are streams to store the sessions in.
-func (s *Server) endMQTT() {
-	s.stopMQTT()
-	if h := s.mqtt.hubs.Load(); h != nil {
+// stop closes the port and all connections, while there still are streams to store the sessions in.
+func (p *mqttPort) stop() {
+	p.close()
+	if h := p.service.Load(); h != nil {
 		h.Close()
 	}
 }
 
 // MQTTAddr is where MQTT clients are accepted, nil if nowhere.
-func (s *Server) MQTTAddr() net.Addr {
-	if at := s.mqtt.at.Load(); at != nil {
-		return at.listener.Addr()
-	}
-	return nil
-}
+func (s *Server) MQTTAddr() net.Addr { return s.mqtt.lastAddr() }
 
-func (s *Server) reportMQTT(opts *Options, v *sysapi.Varz) {
+func (p *mqttPort) report(opts *Options, v *sysapi.Varz) {
 	o := &opts.MQTT
 	v.MQTT = sysapi.MQTTVarz{Host: o.Host, Port: o.Port, NoAuthUser: o.NoAuthUser, AuthTimeout: o.AuthTimeout.Seconds()}
-	if h := s.mqtt.hubs.Load(); h != nil {
+	if h := p.service.Load(); h != nil {
 		st := h.Stats()
 		v.MQTT.Clients, v.MQTT.AwaySessions = st.Connected, st.Away
 		v.MQTT.InMsgs, v.MQTT.OutMsgs = st.Received[:], st.Sent[:]

@@ -22,6 +22,20 @@ func (r *rules) buildTLS(block string, kind ocsp.Kind, o *TLS) (*tls.Config, err
 	return cfg, err
 }
 
+// listenerTLS is buildTLS for a listener, which may also pin certificates. t is nil without TLS. old is the configuration
+// in use, or nil.
+func (r *rules) listenerTLS(block string, kind ocsp.Kind, t *TLS, old *tls.Config) (cfg *tls.Config, pins tlsconf.Pins, err error) {
+	if t == nil {
+		return nil, nil, nil
+	}
+	if cfg, err = r.buildTLS(block, kind, t); err != nil {
+		return nil, nil, err
+	}
+	r.renews(block, t, old, cfg)
+	pins, err = tlsconf.ParsePins(t.PinnedCerts)
+	return cfg, pins, err
+}
+
 func ocspConfig(o *Options) ocsp.Config {
 	c := ocsp.Config{Mode: ocsp.Mode(o.OCSP.Mode), URLs: o.OCSP.URLs}
 	c.Cache = ocsp.CacheConfig{Off: o.OCSPCache.Off, Dir: o.OCSPDir(), PreserveRevoked: o.OCSPCache.PreserveRevoked, SaveInterval: cmp.Or(o.OCSPCache.SaveInterval, config.DefaultOCSPSaveInterval)}

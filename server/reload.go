@@ -65,7 +65,7 @@ func (s *Server) ReloadOptions(opts *Options) error {
 		}
 	}
 	if !old.WebSocket.Enabled() {
-		if err := s.bindWebSocket(opts); err != nil {
+		if err := s.webSocket.open(opts); err != nil {
 			return err
 		}
 	}

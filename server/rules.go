@@ -3,6 +3,7 @@ package server
 import (
 	"crypto/tls"
 	"fmt"
+	"net"
 	"runtime"
 	"slices"
 	"time"
@@ -12,8 +13,10 @@ import (
 	"dunlin/internal/core/account"
 	"dunlin/internal/core/mapping"
 	"dunlin/internal/engine/authn"
+	"dunlin/internal/engine/callout"
 	"dunlin/internal/engine/ocsp"
 	"dunlin/internal/engine/oidc"
+	"dunlin/internal/ops/operator"
 	"dunlin/internal/peer/client"
 	"dunlin/internal/peer/conn"
 	"dunlin/internal/proto/jsapi"
@@ -26,8 +29,8 @@ type rules struct {
 	opts     *Options
 	auth     *authn.Authenticator
 	tokens   *oidc.Verifier // nil without issuers
-	tls      *tls.Config
-	pins     tlsconf.Pins
+	asker    *callout.Asker
+	operator *operator.Mode // nil without an operator
 	ocsp     *ocsp.Plan
 	accounts []accountRules
 	commits  []func()
@@ -61,28 +64,18 @@ const apiLevel = 5
 
 // compile checks and prepares opts.
 func (s *Server) compile(opts *Options) (*rules, error) {
-	r := &rules{opts: opts, ocsp: s.ocsp.Plan(ocspConfig(opts))}
+	r := &rules{opts: opts, asker: s.asker, operator: s.operator, ocsp: s.ocsp.Plan(ocspConfig(opts))}
 	var err error
-	if opts.TLS != nil {
-		if r.tls, err = r.buildTLS("tls", ocsp.Client, opts.TLS); err != nil {
-			return nil, err
-		}
-		if cfg := s.cfg.Load(); cfg != nil {
-			r.renews("tls", opts.TLS, cfg.TLS, r.tls)
-		}
-		if r.pins, err = tlsconf.ParsePins(opts.TLS.PinnedCerts); err != nil {
-			return nil, err
-		}
-	}
-	if r.auth, err = authn.New(&opts.Auth); err != nil {
-		return nil, err
-	}
 	if len(opts.Auth.OIDC) > 0 {
 		if r.tokens, err = oidc.New(opts.Auth.OIDC, s.tokens.Load(), s.group); err != nil {
 			return nil, err
 		}
 	}
-	s.identifyBy(r.auth, r)
+	policy, err := s.nats.compilePolicy(r, "tls", opts.TLS, &opts.Auth)
+	if err != nil {
+		return nil, err
+	}
+	r.auth = policy.auth
 	r.then(func() { s.tokens.Store(r.tokens) })
 	if err := s.compileAccounts(r); err != nil {
 		return nil, err
@@ -104,16 +97,21 @@ func (s *Server) compile(opts *Options) (*rules, error) {
 	return r, nil
 }
 
-// identifyBy sets what decides about logins in addition to the configuration.
-func (s *Server) identifyBy(a *authn.Authenticator, r *rules) {
-	a.UseService(s.asker)
+// newAuthenticator returns an authenticator for cfg that also uses callouts, tokens, certificates and JWTs.
+func (r *rules) newAuthenticator(cfg *authn.Config) (*authn.Authenticator, error) {
+	a, err := authn.New(cfg)
+	if err != nil {
+		return nil, err
+	}
+	a.UseService(r.asker)
 	if r.tokens != nil {
 		a.UseTokens(r.tokens, systemName(r.opts))
 	}
 	a.UseCertificates(certified(r.opts)...)
 	if r.opts.Operator.On() {
-		a.UseJWTs(s.operator.Directory, r.opts.Operator.Sentinel)
+		a.UseJWTs(r.operator.Directory, r.opts.Operator.Sentinel)
 	}
+	return a, nil
 }
 
 // certified returns the types of connections whose certificates identify users in the options.
@@ -263,29 +261,31 @@ func (s *Server) commit(r *rules) {
 // configure applies cfg to clients, and the resulting settings to other ports. The caller holds infoMu.
 func (s *Server) configure(cfg *client.Config) {
 	s.cfg.Store(cfg)
-	s.configurePages(cfg)
-	s.mqtt.configure(cfg)
-	if opts := s.opts.Load(); opts.WebSocket.Enabled() {
-		s.webSocket.cfg.Store(s.webConfig(cfg, opts))
-		s.mqtt.configureWeb(s.webSocket.upgrades.Load().Pins)
+	opts := s.opts.Load()
+	s.dashboard.configure(cfg)
+	if opts.WebSocket.Enabled() {
+		s.webSocket.configure(cfg, &opts.WebSocket)
+	}
+	if s.mqtt.on {
+		s.mqtt.configure(cfg, &opts.MQTT, s.webSocket.policy.Load())
 	}
 }
 
 func (s *Server) clientConfig(r *rules) *client.Config {
-	o := r.opts
+	o, policy := r.opts, s.nats.policy.Load()
 	cfg := &client.Config{
 		Info:           s.info(o, r.auth),
 		MaxControlLine: int(o.MaxControlLine), MaxPayload: o.MaxPayload,
 		MaxSubs: max(o.MaxSubs, 0), MaxSubTokens: o.MaxSubTokens,
 		Headers: !o.NoHeaderSupport, ProxyProtocol: o.ProxyProtocol,
 		PingInterval: o.PingInterval, MaxPingsOut: o.MaxPingsOut, AuthTimeout: o.Auth.Timeout,
-		Auth: r.auth, TLS: r.tls, AllowNonTLS: o.AllowNonTLS,
+		Auth: r.auth, TLS: policy.tls, AllowNonTLS: o.AllowNonTLS,
 		Tracing: tracing(o),
 	}
 	if t := o.TLS; t != nil {
 		cfg.TLSTimeout = t.Timeout
 		cfg.TLSFirst, cfg.TLSFallback = t.HandshakeFirst, t.HandshakeFirstFallback
-		cfg.PinnedCerts = r.pins
+		cfg.PinnedCerts = policy.pins
 		if t.RateLimit > 0 {
 			cfg.TLSRate = tlsconf.NewRateLimiter(t.RateLimit)
 		}
@@ -309,12 +309,10 @@ func (s *Server) info(o *Options, auth *authn.Authenticator) wire.Info {
 		info.TLSRequired, info.TLSAvailable = !o.AllowNonTLS, o.AllowNonTLS
 		info.TLSVerify = o.TLS.Verify || o.TLS.VerifyAndMap
 	}
-	s.life.Lock()
-	if s.port != 0 {
-		info.Port = s.port
+	if a, ok := s.nats.lastAddr().(*net.TCPAddr); ok {
+		info.Port = a.Port
 	}
-	info.LameDuckMode = s.phase == lame
-	s.life.Unlock()
+	info.LameDuckMode = s.lameDuck()
 	if s.streams.engine.Load() != nil {
 		info.JetStream, info.Domain = true, o.Streams.Domain
 	}

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
-	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -37,18 +36,14 @@ var ErrNotRunning = errors.New("the server is not running: it has not been start
 
 // Server is one server.
 type Server struct {
-	id    string // public nkey
+	env
 	xkey  string // public key of a curve key
 	asker *callout.Asker
 	// tokens verifies OpenID Connect tokens. It is nil without issuers.
 	tokens atomic.Pointer[oidc.Verifier]
 	ocsp   *ocsp.Service
-	start  time.Time
 	alone  bool // the process only runs this server
-	log    *slog.Logger
-	group  *task.Group
 
-	opts        atomic.Pointer[Options]
 	cfg         atomic.Pointer[client.Config]
 	limits      atomic.Pointer[conn.Limits]
 	tenants     tenants
@@ -68,23 +63,33 @@ type Server struct {
 	gateways    *gateway.Gateways // nil without other clusters
 	leaves      *leafnode.Nodes   // nil without leaf nodes and hubs
 	streams     streams
+	nats        natsPort
 	mqtt        mqttPort
 	webSocket   webSocket
 	parker      atomic.Pointer[netx.Parker]
 	started     int // number of started subsystems; used by Start, then by Shutdown
 
-	life     sync.Mutex // guards the following fields
-	phase    phase
-	drained  chan struct{} // closed when Drain has finished; nil if it was not called
-	listener net.Listener
-	port     int       // of listener; stays after listener is closed
-	ready    bool      // Start has succeeded
-	loaded   time.Time // of the configuration
-	done     chan struct{}
-	opened   chan struct{} // closed when Start has succeeded or failed
-	accepts  chan struct{} // closed when the accept loop has ended; nil before Start
-	reloads  sync.Mutex    // one at a time
-	infoMu   sync.Mutex    // held while cfg and opts are replaced
+	// life guards drained, ready and loaded.
+	drained chan struct{} // closed when Drain has finished; nil if it was not called
+	ready   bool          // Start has succeeded
+	loaded  time.Time     // of the configuration
+	done    chan struct{}
+	opened  chan struct{} // closed when Start has succeeded or failed
+	reloads sync.Mutex    // one at a time
+	infoMu  sync.Mutex    // held while cfg and opts are replaced
+}
+
+// env is what all parts of a server have in common.
+type env struct {
+	id          string // public nkey
+	start       time.Time
+	log         *slog.Logger
+	group       *task.Group
+	opts        atomic.Pointer[Options]
+	infoChanged func() // rebuilds the INFO for clients
+
+	life  sync.Mutex
+	phase phase
 }
 
 type phase uint8
@@ -130,10 +135,8 @@ func New(opts *Options, more ...Option) (*Server, error) {
 	if err := opts.Validate(); err != nil {
 		return nil, err
 	}
-	s := &Server{
-		log: slog.New(slog.DiscardHandler), group: task.NewGroup("server"), done: make(chan struct{}), opened: make(chan struct{}),
-		start: time.Now(),
-	}
+	s := &Server{done: make(chan struct{}), opened: make(chan struct{})}
+	s.env = env{log: slog.New(slog.DiscardHandler), group: task.NewGroup("server"), start: time.Now(), infoChanged: s.refreshInfo}
 	for _, o := range more {
 		if o != nil {
 			o(s)
@@ -145,7 +148,6 @@ func New(opts *Options, more ...Option) (*Server, error) {
 	s.ocsp = ocsp.New(s.group, s.log, (*refusals)(s))
 	s.initCluster(opts)
 	s.initGateways(opts)
-	s.mqtt.on = opts.MQTT.Enabled()
 	s.initLeafNodes(opts)
 	s.tenants.join(s.cluster, s.gateways, s.leaves, edgesOf(opts))
 	s.tenants.tracer = s.tracer()
@@ -153,6 +155,7 @@ func New(opts *Options, more ...Option) (*Server, error) {
 	if err := s.initOperator(opts); err != nil {
 		return nil, err
 	}
+	s.initPorts(opts)
 	s.status = status.New(status.Server{
 		ID: s.id, Start: s.start, Options: s.opts.Load, ClientConfig: s.cfg.Load, Health: s.health, Report: s.report,
 		Clients: s.clients.all, Client: s.clients.get, ClientIDs: s.clients.ids, Accounts: s.tenants.all, Account: s.tenants.get,
@@ -167,6 +170,21 @@ func New(opts *Options, more ...Option) (*Server, error) {
 	s.initPages(opts)
 	s.clients.init(s.status.SystemAccount() != "")
 	return s, nil
+}
+
+// initPorts prepares the ports for clients. Nothing listens yet.
+func (s *Server) initPorts(opts *Options) {
+	h := (*host)(s)
+	s.nats = natsPort{listener: listener{env: &s.env, texts: natsTexts}, host: h}
+	s.mqtt = mqttPort{
+		listener: listener{env: &s.env, texts: mqttTexts}, on: opts.MQTT.Enabled(), tenants: &s.tenants, streams: &s.streams,
+		tcp: mqttHost{listenerHost: listenerHost{host: h}}, web: mqttHost{listenerHost: listenerHost{host: h}, webSocket: true},
+	}
+	s.webSocket = webSocket{
+		listener: listener{env: &s.env, texts: webTexts}, host: listenerHost{host: h},
+		clients: &s.clients, leaves: s.leaves, paths: s.webPaths(),
+	}
+	s.dashboard = dashboardLogin{env: &s.env, local: listenerHost{host: h}, remote: listenerHost{host: h}}
 }
 
 // identify creates the server's keys, and a name if it has none.
@@ -254,14 +272,7 @@ func (s *Server) ReadyForConnections(d time.Duration) bool {
 }
 
 // Addr returns the address for clients, or nil if there is none.
-func (s *Server) Addr() net.Addr {
-	s.life.Lock()
-	defer s.life.Unlock()
-	if s.listener == nil {
-		return nil
-	}
-	return s.listener.Addr()
-}
+func (s *Server) Addr() net.Addr { return s.nats.addr() }
 
 // ClientURL returns a URL for clients on this machine, such as "nats://127.0.0.1:4222". With TLS, it begins with
 // "tls://". Shutdown does not change it. The port is 0 before Start if Options.Port is -1, and always with DontListen.
@@ -272,22 +283,7 @@ func (s *Server) ClientURL() string {
 	if opts.TLS != nil {
 		scheme = "tls://"
 	}
-	host, port := opts.Host, s.clientPort(opts)
-	if ip := net.ParseIP(host); ip != nil && ip.IsUnspecified() {
-		host = "127.0.0.1"
-	}
-	return scheme + net.JoinHostPort(host, strconv.Itoa(port))
-}
-
-// clientPort returns the port for clients, whether or not it is open. It is 0 with DontListen, and until the system has
-// chosen it.
-func (s *Server) clientPort(opts *Options) int {
-	s.life.Lock()
-	defer s.life.Unlock()
-	if s.port == 0 && !opts.DontListen {
-		return max(opts.Port, 0)
-	}
-	return s.port
+	return localURL(scheme, opts.Host, s.nats.clientPort(opts))
 }
 
 // MonitorAddr returns the address of the monitoring pages, or nil if there is none.
@@ -331,13 +327,13 @@ func (s *Server) shutdown(logged bool) {
 func (s *Server) WaitForShutdown() { <-s.done }
 
 // serving reports whether the server has been started and is neither in lame duck mode nor shutting down.
-func (s *Server) serving() bool {
+func (s *env) serving() bool {
 	s.life.Lock()
 	defer s.life.Unlock()
 	return s.phase == running
 }
 
-func (s *Server) logClose(what string, err error) {
+func (s *env) logClose(what string, err error) {
 	if err != nil && !errors.Is(err, net.ErrClosed) {
 		s.log.Warn("Closing failed", "what", what, "error", err)
 	}

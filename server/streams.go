@@ -246,3 +246,11 @@ func (s *streams) whyOff() error {
 	}
 	return nil
 }
+
+// lastSequence returns the sequence of the newest message of a stream, if this server knows it without asking others.
+func (s *streams) lastSequence(account, stream string) (seq uint64, ok bool) {
+	if e := s.engine.Load(); e != nil {
+		return e.Last(account, stream)
+	}
+	return 0, false
+}

@@ -22,13 +22,14 @@ type subsystem struct {
 // those above it for as long as it runs: when streams end, clients and other servers are still there to be notified,
 // and clients can only connect once everything else is ready.
 func (s *Server) subsystems() []subsystem {
+	ws := &s.webSocket
 	return slices.DeleteFunc([]subsystem{
 		{start: s.startParker, stop: s.stopParker},
 		{warn: s.warnOCSP, start: s.startOCSP, stop: s.ocsp.Stop, report: s.reportOCSP},
-		{compile: s.compilePages, start: s.startMonitoring, reload: reloadProfiling, stop: s.web.stop, report: reportMonitoring},
-		{start: s.pickPort, stop: s.stopListening},
-		{compile: s.compileWebSocket, warn: s.warnWebSocket, start: s.bindWebSocket, reload: s.reloadWebSocket, stop: s.stopWebSocket, report: s.reportWebSocket},
-		{off: !s.mqtt.on, start: s.bindMQTT, stop: s.stopMQTT},
+		{compile: s.dashboard.compile, start: s.startMonitoring, reload: reloadProfiling, stop: s.web.stop, report: reportMonitoring},
+		{start: s.nats.pickPort, stop: s.nats.close},
+		{compile: ws.compile, warn: ws.warn, start: ws.open, reload: ws.reload, stop: ws.close, report: ws.report},
+		{off: !s.mqtt.on, start: s.mqtt.open, stop: s.mqtt.close},
 		{off: s.gateways == nil, compile: s.compileGateways, warn: s.warnGateways, start: s.startGateways, reload: s.reloadGateways,
 			leave: s.gateways.LameDuck, stop: s.gateways.Stop, report: s.status.ReportGateways},
 		{off: s.cluster == nil, compile: s.compileCluster, warn: s.warnCluster, start: s.startCluster, reload: s.reloadCluster,
@@ -40,10 +41,10 @@ func (s *Server) subsystems() []subsystem {
 		{reload: s.reloadClients, stop: s.clients.closeAll, report: s.status.ReportClients},
 		{off: s.system == nil, start: s.startSystem, reload: s.reloadSystem, leave: s.system.LameDuck, stop: s.system.Stop},
 		{start: s.startStreams, reload: s.reloadStreams, leave: s.leaveStreams, stop: s.stopStreams, report: s.status.ReportStreams},
-		{off: !s.mqtt.on, compile: s.compileMQTT, warn: s.warnMQTT, start: s.listenMQTT, leave: s.stopMQTT, stop: s.endMQTT, report: s.reportMQTT},
-		{start: s.listen, leave: s.stopListening, stop: s.stopListening},
+		{off: !s.mqtt.on, compile: s.mqtt.compile, warn: s.mqtt.warn, start: s.mqtt.listen, leave: s.mqtt.close, stop: s.mqtt.stop, report: s.mqtt.report},
+		{start: s.nats.listen, leave: s.nats.close, stop: s.nats.close},
 		{off: s.rebalancer == nil, start: s.startRebalancer, report: s.rebalancer.Report},
-		{start: s.serveWebSocket, leave: s.stopWebSocket, stop: s.stopWebSocket},
+		{start: ws.listen, leave: ws.close, stop: ws.close},
 	}, func(p subsystem) bool { return p.off })
 }
 

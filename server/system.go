@@ -40,7 +40,7 @@ func (s *Server) initPages(opts *Options) {
 				return s.system.Gather(ctx, r...)
 			},
 			History:     func() *history.Report { return s.system.History() },
-			LoginPolicy: s.pageLogin, Connect: s.connectPage,
+			LoginPolicy: s.dashboard.policy, Connect: s.dashboard.connect,
 		})
 	}
 	s.pages = monitor.New(pages)
