@@ -11,6 +11,7 @@ import (
 	"dunlin/internal/core/account"
 	"dunlin/internal/core/mesh"
 	"dunlin/internal/peer/cluster"
+	"dunlin/internal/peer/gateway"
 	"dunlin/internal/proto/wire"
 )
 
@@ -81,8 +82,16 @@ func (s *Server) initCluster(opts *Options) {
 	}, (*member)(s), s.group.Child("cluster"), s.log)
 }
 
-// startCluster listens for other servers and dials them.
-func (s *Server) startCluster(opts *Options) error {
+// clusterSubsystem configures and starts the routes to the other servers of the cluster.
+type clusterSubsystem struct {
+	*env
+	cluster  *cluster.Cluster
+	gateways *gateway.Gateways // nil without other clusters
+	tenants  *tenants
+}
+
+// start listens for other servers and dials them.
+func (s clusterSubsystem) start(opts *Options) error {
 	addr := net.JoinHostPort(opts.Cluster.Host, strconv.Itoa(max(opts.Cluster.Port, 0)))
 	at, err := s.cluster.Listen(addr)
 	if err != nil {
@@ -100,8 +109,8 @@ func (s *Server) startCluster(opts *Options) error {
 	return errShutDown
 }
 
-// reloadCluster applies changed options, which have been checked before.
-func (s *Server) reloadCluster(old, opts *Options) {
+// reload applies changed options, which have been checked before.
+func (s clusterSubsystem) reload(old, opts *Options) {
 	s.cluster.Correct(s.routeConfig(opts, s.cluster.Config()))
 	s.cluster.Reload(
 		!reflect.DeepEqual(old.Cluster.Permissions, opts.Cluster.Permissions),
@@ -118,12 +127,7 @@ func (s *Server) ClusterAddr() net.Addr {
 }
 
 // ClusterName is the cluster's name, "" if the server is in none.
-func (s *Server) ClusterName() string {
-	if s.cluster == nil {
-		return ""
-	}
-	return s.cluster.Name()
-}
+func (s *Server) ClusterName() string { return s.tenants.servers.clusterName() }
 
 // NumRoutes is how many connections to other servers are up.
 func (s *Server) NumRoutes() int {

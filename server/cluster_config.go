@@ -31,8 +31,8 @@ const routePayload = 65 << 20
 // routePending is how many times larger a route's queue may be than a client's.
 const routePending = 4
 
-// compileCluster prepares the cluster block.
-func (s *Server) compileCluster(r *rules) error {
+// compile prepares the cluster block.
+func (s clusterSubsystem) compile(r *rules) error {
 	opts, o := r.opts, &r.opts.Cluster
 	cfg := &route.Config{
 		Info: routewire.Info{
@@ -114,12 +114,12 @@ func oneWay(p *perm.Subjects) (*perm.Set, *routewire.Subjects, error) {
 }
 
 // routeConfig is cfg with the port that is actually in use.
-func (s *Server) routeConfig(opts *Options, cfg *route.Config) *route.Config {
+func (s clusterSubsystem) routeConfig(opts *Options, cfg *route.Config) *route.Config {
 	next := *cfg
-	if a, ok := s.ClusterAddr().(*net.TCPAddr); ok {
+	if a, ok := s.cluster.Addr().(*net.TCPAddr); ok {
 		next.Info.Port = a.Port
 	}
-	next.Info.GatewayURL = s.gatewayURL(opts)
+	next.Info.GatewayURL = gatewayURL(s.gateways, opts)
 	if host, port, err := config.AdvertiseAddress(opts.Cluster.Advertise, next.Info.Port); err == nil && host != "" {
 		next.Info.Host, next.Info.Port = host, port
 	}
@@ -158,7 +158,7 @@ func (s *Server) meshOptions(opts *Options) mesh.Options {
 	if a, ok := s.MQTTAddr().(*net.TCPAddr); ok {
 		out.MQTTURLs = clientAddresses(opts.MQTT.Host, "", a.Port)
 	}
-	out.LeafURLs = s.leafAddresses(opts)
+	out.LeafURLs = leafAddresses(s.leaves, opts)
 	return out
 }
 

@@ -4,13 +4,13 @@ import "dunlin/internal/peer/replication"
 
 // Replicate makes a server take part in the replication without having streams.
 func (s *Server) Replicate(node uint64, o replication.Options) *replication.Net {
-	n := s.newReplication(node, func(*replication.Hello) {}, o)
-	s.connectReplicas(n)
+	n := s.streams.newReplication(node, func(*replication.Hello) {}, o)
+	s.streams.connectReplicas(n)
 	return n
 }
 
 // EndReplication reverses Replicate.
 func (s *Server) EndReplication(n *replication.Net) {
-	s.connectReplicas(nil)
+	s.streams.connectReplicas(nil)
 	n.Close()
 }

@@ -35,6 +35,14 @@ func (n *neighbours) Announce(a *account.Account, wait bool) (all bool) {
 	return (n.leaves == nil || n.leaves.Announce(a, wait)) && all
 }
 
+// clusterName returns the name of the cluster, or "" if the server is in none.
+func (n *neighbours) clusterName() string {
+	if n.cluster == nil {
+		return ""
+	}
+	return n.cluster.Name()
+}
+
 // add makes other servers aware of an account that is created while they are connected.
 func (n *neighbours) add(a *account.Account) {
 	if n.cluster != nil {
@@ -69,6 +77,9 @@ func (m *member) HeardOfCluster(name string, urls []string) {
 	}
 }
 
+// StreamsAt implements cluster.Server.
+func (m *member) StreamsAt(name, domain string) { m.streams.foundNATSStreams(name, domain) }
+
 // ServerChanged implements cluster.Server.
 func (m *member) ServerChanged(id, gatewayURL string) {
 	if m.gateways != nil {
@@ -86,8 +97,14 @@ func (s *Server) initGateways(opts *Options) {
 	}
 }
 
-// startGateways listens for other clusters and dials them.
-func (s *Server) startGateways(opts *Options) error {
+// gatewaySubsystem configures and starts the gateways to other clusters.
+type gatewaySubsystem struct {
+	*env
+	gateways *gateway.Gateways
+}
+
+// start listens for other clusters and dials them.
+func (s gatewaySubsystem) start(opts *Options) error {
 	o := &opts.Gateway
 	addr := net.JoinHostPort(o.Host, strconv.Itoa(max(o.Port, 0)))
 	at, err := s.gateways.Listen(addr)
@@ -107,25 +124,28 @@ func (s *Server) startGateways(opts *Options) error {
 		}
 		clusters.Clusters = append(clusters.Clusters, one)
 	}
-	if err := s.gateways.Start(clusters, s.gatewayURL(opts)); !errors.Is(err, gateway.ErrStopped) {
+	if err := s.gateways.Start(clusters, gatewayURL(s.gateways, opts)); !errors.Is(err, gateway.ErrStopped) {
 		return err
 	}
 	return errShutDown
 }
 
-func (s *Server) reloadGateways(_, _ *Options) { s.gateways.Reload() }
+func (s gatewaySubsystem) reload(_, _ *Options) { s.gateways.Reload() }
 
-func (s *Server) warnGateways(opts *Options) {
+func (s gatewaySubsystem) warn(opts *Options) {
 	s.warnLinks("gateway", gatewayLogin(&opts.Gateway))
 }
 
-// gatewayURL is the URL at which other clusters reach this server, "" if there is none.
-func (s *Server) gatewayURL(opts *Options) string {
-	at := s.GatewayAddr()
-	if at == nil {
+// gatewayURL returns the URL at which other clusters reach this server, or "" if there is none.
+func gatewayURL(g *gateway.Gateways, opts *Options) string {
+	if g == nil {
 		return ""
 	}
-	port := at.(*net.TCPAddr).Port
+	at, ok := g.Addr().(*net.TCPAddr)
+	if !ok {
+		return ""
+	}
+	port := at.Port
 	if host, port, err := config.AdvertiseAddress(opts.Gateway.Advertise, port); err == nil && host != "" {
 		return net.JoinHostPort(host, strconv.Itoa(port))
 	}
@@ -162,8 +182,8 @@ func gatewayLogin(o *config.Gateway) authn.LinkConfig {
 	return login
 }
 
-// compileGateways prepares the gateway block.
-func (s *Server) compileGateways(r *rules) error {
+// compile prepares the gateway block.
+func (s gatewaySubsystem) compile(r *rules) error {
 	opts, o := r.opts, &r.opts.Gateway
 	cfg := &gateway.Config{
 		Info: routewire.GatewayInfo{
@@ -199,7 +219,7 @@ func (s *Server) compileGateways(r *rules) error {
 		}
 		cfg.Remotes[to.Name] = one
 	}
-	if a, ok := s.GatewayAddr().(*net.TCPAddr); ok {
+	if a, ok := s.gateways.Addr().(*net.TCPAddr); ok {
 		cfg.Info.Port = a.Port
 	}
 	limits := conn.NewLimits(opts.MaxPending*routePending, o.WriteDeadline, linkPolicy(o.WriteTimeout))

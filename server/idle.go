@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"runtime/debug"
+	"sync/atomic"
 	"time"
 
 	"dunlin/internal/base/netx"
@@ -21,8 +22,16 @@ const (
 	releaseEvery = time.Minute
 )
 
+// idleClients parks idle clients, so that they need no goroutine.
+type idleClients struct {
+	*env
+	clients *clientTable
+	alone   bool // the process only runs this server
+	parker  atomic.Pointer[netx.Parker]
+}
+
 // startParker starts watching idle clients. If the system does not support that, they keep their goroutines.
-func (s *Server) startParker(*Options) error {
+func (s *idleClients) startParker(*Options) error {
 	p, err := netx.NewParker()
 	if err != nil {
 		s.log.Debug("Idle connections keep their goroutines", "error", err)
@@ -41,14 +50,14 @@ func (s *Server) startParker(*Options) error {
 	return nil
 }
 
-func (s *Server) resume(id uint64) {
+func (s *idleClients) resume(id uint64) {
 	if c := s.clients.get(id); c != nil {
 		c.Resume()
 	}
 }
 
 // sweep parks idle clients.
-func (s *Server) sweep(ctx context.Context) {
+func (s *idleClients) sweep(ctx context.Context) {
 	tick := time.NewTicker(sweepEvery)
 	defer tick.Stop()
 	var released time.Time
@@ -85,7 +94,7 @@ func (h *host) OtherClusters() []string {
 
 // Park implements client.Host.
 func (h *host) Park(c *conn.Conn, id uint64) error {
-	p := h.parker.Load()
+	p := h.idle.parker.Load()
 	if p == nil {
 		return ErrNotRunning
 	}
@@ -93,7 +102,7 @@ func (h *host) Park(c *conn.Conn, id uint64) error {
 }
 
 // stopParker stops watching. Clients that are still being closed are no longer parked.
-func (s *Server) stopParker() {
+func (s *idleClients) stopParker() {
 	if p := s.parker.Swap(nil); p != nil {
 		s.logClose("idle connections", p.Close())
 	}

@@ -52,20 +52,20 @@ func (m *member) LeafURLs(urls []string) {
 	}
 }
 
-// leafAddresses are the addresses at which leaf nodes reach this server, if the other servers announce them.
-func (s *Server) leafAddresses(opts *Options) []string {
+// leafAddresses returns the addresses at which leaf nodes reach this server, for the other servers to announce.
+func leafAddresses(leaves *leafnode.Nodes, opts *Options) []string {
 	o := &opts.LeafNodes
-	if s.leaves == nil || o.NoAdvertise {
+	if leaves == nil || o.NoAdvertise {
 		return nil
 	}
-	at, ok := s.leaves.Addr().(*net.TCPAddr)
+	at, ok := leaves.Addr().(*net.TCPAddr)
 	if !ok {
 		return nil
 	}
 	return clientAddresses(o.Host, o.Advertise, at.Port)
 }
 
-// edgesOf are the ledgers that accounts need for the leaf nodes and hubs of the configuration.
+// edgesOf returns the interest ledgers that accounts need for the leaf nodes and hubs of the configuration.
 func edgesOf(opts *Options) account.Edges {
 	o := &opts.LeafNodes
 	e := account.Edges{Accepts: o.Port != 0, Isolated: o.Isolate}
@@ -83,8 +83,14 @@ func (s *Server) initLeafNodes(opts *Options) {
 	}
 }
 
-// startLeafNodes listens for leaf nodes and connects to hubs.
-func (s *Server) startLeafNodes(opts *Options) error {
+// leafSubsystem configures and starts the connections to leaf nodes and hubs.
+type leafSubsystem struct {
+	*env
+	*neighbours
+}
+
+// start listens for leaf nodes and connects to hubs.
+func (s leafSubsystem) start(opts *Options) error {
 	if o := &opts.LeafNodes; o.Port != 0 {
 		addr := net.JoinHostPort(o.Host, strconv.Itoa(max(o.Port, 0)))
 		at, err := s.leaves.Listen(addr)
@@ -100,7 +106,7 @@ func (s *Server) startLeafNodes(opts *Options) error {
 	return nil
 }
 
-func (s *Server) reloadLeafNodes(_, _ *Options) { s.leaves.Reload() }
+func (s leafSubsystem) reload(_, _ *Options) { s.leaves.Reload() }
 
 // LeafNodeAddr is the address at which leaf nodes are accepted, nil if there is none.
 func (s *Server) LeafNodeAddr() net.Addr {
@@ -118,8 +124,8 @@ func (s *Server) NumLeafNodes() int {
 	return len(s.leaves.Conns())
 }
 
-// compileLeafNodes prepares the leafnodes block.
-func (s *Server) compileLeafNodes(r *rules) error {
+// compile prepares the leafnodes block.
+func (s leafSubsystem) compile(r *rules) error {
 	opts, o := r.opts, &r.opts.LeafNodes
 	cfg := &leafnode.Config{
 		Info: routewire.LeafInfo{
@@ -224,7 +230,7 @@ func (r *rules) compileRemote(to *config.RemoteLeaf) (leafnode.Remote, error) {
 }
 
 // HubLost implements leafnode.Server.
-func (m *member) HubLost() { (*Server)(m).leaveStreams() }
+func (m *member) HubLost() { m.streams.leaveStreams() }
 
 // Throttled implements leafnode.Server.
 func (m *member) Throttled(acc *account.Account) { (*host)(m).Throttled(acc) }

@@ -58,7 +58,7 @@ func (h *operatorHost) Lookup(ctx context.Context, id string) (string, error) {
 
 // Install implements operator.Host.
 func (h *operatorHost) Install(accounts []operator.Update) {
-	s, o := (*Server)(h), h.opts.Load()
+	o := h.opts.Load()
 	rules := make([]accountRules, len(accounts))
 	for i, a := range accounts {
 		var err error
@@ -68,16 +68,16 @@ func (h *operatorHost) Install(accounts []operator.Update) {
 		rules[i].title = a.Title
 	}
 	for i := range rules {
-		s.commitAccount(&rules[i])
+		h.tenants.commitAccount(&rules[i])
 	}
 	for i := range rules {
-		s.commitImportsOf(o, &rules[i], s.systemAccount(o))
+		h.tenants.commitImportsOf(o, &rules[i], h.tenants.systemAccount(o))
 		a := h.tenants.get(rules[i].name)
 		if accounts[i].New {
 			h.tenants.servers.add(a)
 		}
 		a.Tell(false)
-		s.shareStreamsOf(o, a)
+		h.streams.shareStreamsOf(o, a)
 		if h.system != nil {
 			h.system.LimitOf(a)
 		}
@@ -93,7 +93,7 @@ func (h *operatorHost) Withdraw(id string) {
 	a.SetGone(true)
 	a.SetImports(nil)
 	a.SetStreams(nil)
-	(*Server)(h).shareStreamsOf(h.opts.Load(), a)
+	h.streams.shareStreamsOf(h.opts.Load(), a)
 }
 
 // Changed implements operator.Host.

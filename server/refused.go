@@ -3,6 +3,7 @@ package server
 import (
 	"net/netip"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"dunlin/internal/core/logins"
@@ -18,21 +19,24 @@ const refusedShare, refusedMax = 10, 5000
 
 // loginDelays contains addresses whose logins have recently been refused. Its lock is needed for each refused login.
 type loginDelays struct {
+	*env
+	total *atomic.Int64
+
 	mu     sync.Mutex
 	delays logins.Delays
 }
 
 // delayRefusal counts a refused login, and returns how long to delay the response. Clients within this process have no
 // address.
-func (s *Server) delayRefusal(from netip.Addr) time.Duration {
-	s.status.Totals.AuthFailures.Add(1)
-	if !from.IsValid() || s.LameDuck() {
+func (d *loginDelays) delayRefusal(from netip.Addr) time.Duration {
+	d.total.Add(1)
+	if !from.IsValid() || d.lameDuck() {
 		return 0
 	}
-	limit := min(maxConns(s.opts.Load().MaxConn)/refusedShare, refusedMax)
-	s.loginDelays.mu.Lock()
-	defer s.loginDelays.mu.Unlock()
-	return s.loginDelays.delays.Refused(time.Now(), from, limit)
+	limit := min(maxConns(d.opts.Load().MaxConn)/refusedShare, refusedMax)
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.delays.Refused(time.Now(), from, limit)
 }
 
 // AuthFailed implements client.Host.
@@ -41,11 +45,11 @@ func (h *host) AuthFailed(c *client.Client, reason sysapi.CloseReason, why strin
 		h.system.Refused(status.ClientEvent{Client: c}, c.Account(), reason, why)
 	}
 	from, _ := netip.ParseAddr(c.IP())
-	return (*Server)(h).delayRefusal(from)
+	return h.loginDelays.delayRefusal(from)
 }
 
 // Refused implements leafnode.Server.
 func (m *member) Refused(c *leafnode.Conn) time.Duration {
 	from, _ := netip.ParseAddrPort(c.Address())
-	return (*Server)(m).delayRefusal(from.Addr())
+	return m.loginDelays.delayRefusal(from.Addr())
 }

@@ -22,7 +22,7 @@ import (
 
 // members connects the streams of this server with those of the other servers in its cluster, and in the clusters
 // joined with it; nil if there are none.
-func (s *Server) members(o *Options) *jetstream.Members {
+func (s *streams) members(o *Options) *jetstream.Members {
 	if s.cluster == nil && s.gateways == nil {
 		return nil
 	}
@@ -39,11 +39,11 @@ func (s *Server) members(o *Options) *jetstream.Members {
 	return &jetstream.Members{
 		Clusters: func() int { return clusters }, Expect: expect, Cluster: s.clusterOfStreams, Tags: o.Tags, UniqueTag: o.Streams.UniqueTag,
 		Send: func(to consensus.Node, frame []byte) bool {
-			n := s.streams.net.Load()
+			n := s.net.Load()
 			return n != nil && n.Send(uint64(to), laneOf(frame), frame)
 		},
 		Peers: func() (list []jetstream.Peer) {
-			if n := s.streams.net.Load(); n != nil {
+			if n := s.net.Load(); n != nil {
 				for _, h := range n.Peers() {
 					list = append(list, jetstream.Peer{
 						Node: consensus.Node(h.Node), ID: h.ID, Name: h.Name, Cluster: h.Cluster, Tags: h.Tags,
@@ -59,8 +59,8 @@ func (s *Server) members(o *Options) *jetstream.Members {
 
 // avoidsLeadership reports whether other servers should lead the streams, because this one is about to end, or cannot reach
 // its hub.
-func (s *Server) avoidsLeadership() bool {
-	return s.LameDuck() || s.leaves != nil && s.leaves.HubAway()
+func (s *streams) avoidsLeadership() bool {
+	return s.lameDuck() || s.leaves != nil && s.leaves.HubAway()
 }
 
 // reaches reports whether another server of the cluster receives what clients of an account publish to a subject.
@@ -75,12 +75,12 @@ func reaches(server string, acc *account.Account, subj []byte) bool {
 
 // clusterOfStreams is the cluster used to place streams. A single server that is joined with clusters counts as one,
 // too.
-func (s *Server) clusterOfStreams() string {
-	return cmp.Or(s.ClusterName(), s.opts.Load().Gateway.Name)
+func (s *streams) clusterOfStreams() string {
+	return cmp.Or(s.clusterName(), s.opts.Load().Gateway.Name)
 }
 
 // connectReplicas connects this server to all others that replicate streams, for n. With nil it ends those connections.
-func (s *Server) connectReplicas(n *replication.Net) {
+func (s *streams) connectReplicas(n *replication.Net) {
 	if s.cluster != nil {
 		s.cluster.Replicate(n)
 	}
@@ -98,7 +98,7 @@ func laneOf(frame []byte) uint64 {
 }
 
 // replicate connects the streams with those of other servers.
-func (s *Server) replicate(e *jetstream.Engine) {
+func (s *streams) replicate(e *jetstream.Engine) {
 	if s.cluster == nil && s.gateways == nil {
 		return
 	}
@@ -125,47 +125,46 @@ func (s *Server) replicate(e *jetstream.Engine) {
 			e.Down(consensus.Node(h.Node))
 		},
 	})
-	s.streams.net.Store(n)
+	s.net.Store(n)
 	s.connectReplicas(n)
 }
 
-// StreamsAt implements cluster.Server: a nats-server that keeps streams has joined this cluster, or one that is joined
-// with it. Their Raft groups cannot be combined, and clients would get two answers. So the streams of this server need
+// foundNATSStreams is called when a nats-server with streams has joined this cluster, or a cluster that is joined with
+// it. Their Raft groups cannot be combined, and clients would get two answers. So the streams of this server need
 // a domain of their own; without one, it has no streams.
-func (m *member) StreamsAt(name, domain string) {
-	s := (*Server)(m)
+func (s *streams) foundNATSStreams(name, domain string) {
 	o := s.opts.Load()
 	if !o.JetStream || o.Streams.Elsewhere != "" {
 		return
 	}
 	found := o.Streams
 	found.Elsewhere, found.ElsewhereDomain = name, domain
-	if e := s.streams.engine.Load(); e != nil && !found.Beside() && !e.Unused() {
-		if s.streams.reported.Swap(true) {
+	if e := s.engine.Load(); e != nil && !found.Beside() && !e.Unused() {
+		if s.reported.Swap(true) {
 			return
 		}
 		s.log.Error(fmt.Sprintf("Server %s, a nats-server, also keeps streams: clients get two answers. Set a domain in the jetstream block here, or switch JetStream off there", name))
 		return
 	}
-	if !s.streams.adjusting.CompareAndSwap(false, true) {
+	if !s.adjusting.CompareAndSwap(false, true) {
 		return // because of another one
 	}
 	s.group.Go("streams elsewhere", func(context.Context) {
-		defer s.streams.adjusting.Store(false)
+		defer s.adjusting.Store(false)
 		next := s.opts.Load().Clone()
 		if next.Streams.Elsewhere != "" {
 			return
 		}
 		next.Streams.Elsewhere, next.Streams.ElsewhereDomain = name, domain
-		if err := s.ReloadOptions(next); err != nil {
+		if err := s.reloadOptions(next); err != nil {
 			s.log.Error("Cannot leave streams to " + name + ": " + err.Error())
 		}
 	})
 }
 
 // stopReplicating ends what replicate has started.
-func (s *Server) stopReplicating() {
-	if n := s.streams.net.Swap(nil); n != nil {
+func (s *streams) stopReplicating() {
+	if n := s.net.Swap(nil); n != nil {
 		s.connectReplicas(nil)
 		n.Close()
 	}
@@ -174,7 +173,7 @@ func (s *Server) stopReplicating() {
 // newReplication prepares the exchange of frames with the other servers that share streams. node is the number of this
 // server's store folder, and about adds the streams' part of a Hello. o contains the functions for incoming frames.
 // connectReplicas connects the servers.
-func (s *Server) newReplication(node uint64, about func(*replication.Hello), o replication.Options) *replication.Net {
+func (s *streams) newReplication(node uint64, about func(*replication.Hello), o replication.Options) *replication.Net {
 	start := rand.Uint64()
 	o.Tasks, o.Log = s.group, s.log
 	o.Self = func() replication.Hello {

@@ -77,7 +77,7 @@ func (s *Server) compile(opts *Options) (*rules, error) {
 	}
 	r.auth = policy.auth
 	r.then(func() { s.tokens.Store(r.tokens) })
-	if err := s.compileAccounts(r); err != nil {
+	if err := r.compileAccounts(); err != nil {
 		return nil, err
 	}
 	for _, p := range s.subsystems() {
@@ -132,7 +132,7 @@ func certified(o *Options) (types []string) {
 }
 
 // compileAccounts prepares the accounts in the options. In operator mode, accounts are applied when they are used.
-func (s *Server) compileAccounts(r *rules) (err error) {
+func (r *rules) compileAccounts() (err error) {
 	opts := r.opts
 	global := accountRules{name: account.Global, rates: opts.RateLimits}
 	if global.mappings, err = compileMappings(opts, &global, opts.Mappings, nil); err != nil {
@@ -210,8 +210,8 @@ func (r *rules) names(account string) bool {
 }
 
 // commitAccount applies everything except the imports, which require that all accounts exist.
-func (s *Server) commitAccount(ar *accountRules) *account.Account {
-	a := s.tenants.ensure(ar.name, ar.system)
+func (t *tenants) commitAccount(ar *accountRules) *account.Account {
+	a := t.ensure(ar.name, ar.system)
 	a.SetMappings(ar.mappings)
 	a.SetLimits(ar.limits)
 	a.SetRates(ar.rates)
@@ -225,7 +225,7 @@ func (s *Server) commitAccount(ar *accountRules) *account.Account {
 func (s *Server) commit(r *rules) {
 	names := make(map[string]bool, len(r.accounts))
 	for i := range r.accounts {
-		s.commitAccount(&r.accounts[i])
+		s.tenants.commitAccount(&r.accounts[i])
 		names[r.accounts[i].name] = true
 	}
 	if s.operator != nil {
@@ -237,7 +237,7 @@ func (s *Server) commit(r *rules) {
 		}
 	}
 	gone := s.tenants.keep(names)
-	s.commitImports(r.opts, r.accounts, gone)
+	s.tenants.commitImports(r.opts, r.accounts, gone)
 	o := r.opts
 	policy := conn.PolicyClose
 	if o.WriteTimeout == "retry" {

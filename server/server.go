@@ -11,10 +11,8 @@ import (
 
 	"github.com/nats-io/nkeys"
 
-	"dunlin/internal/base/netx"
 	"dunlin/internal/base/task"
 	"dunlin/internal/engine/callout"
-	"dunlin/internal/engine/latency"
 	"dunlin/internal/engine/ocsp"
 	"dunlin/internal/engine/oidc"
 	"dunlin/internal/ops/monitor"
@@ -42,14 +40,11 @@ type Server struct {
 	// tokens verifies OpenID Connect tokens. It is nil without issuers.
 	tokens atomic.Pointer[oidc.Verifier]
 	ocsp   *ocsp.Service
-	alone  bool // the process only runs this server
 
 	cfg         atomic.Pointer[client.Config]
 	limits      atomic.Pointer[conn.Limits]
 	tenants     tenants
 	operator    *operator.Mode // nil without an operator
-	meters      meters
-	distant     *latency.Exchange // nil without other servers or without a system account
 	clients     clientTable
 	rebalancer  *rebalancer.Rebalancer // nil without a cluster or without a system account
 	loginDelays loginDelays
@@ -66,7 +61,7 @@ type Server struct {
 	nats        natsPort
 	mqtt        mqttPort
 	webSocket   webSocket
-	parker      atomic.Pointer[netx.Parker]
+	idle        idleClients
 	started     int // number of started subsystems; used by Start, then by Shutdown
 
 	// life guards drained, ready and loaded.
@@ -107,7 +102,7 @@ type Option func(*Server)
 // WholeProcess declares that the process only runs this server. When many clients have gone idle, or a busy
 // time is over, the server then collects garbage and returns memory to the system, at most once a minute.
 // Another program with a large heap would notice the pause.
-func WholeProcess() Option { return func(s *Server) { s.alone = true } }
+func WholeProcess() Option { return func(s *Server) { s.idle.alone = true } }
 
 // WithLogger sets where the server logs. By default, and with nil, it logs nothing, not even warnings about
 // options without effect. Lines that Options.Trace asks for have slog.Level(-8), which is below
@@ -151,17 +146,12 @@ func New(opts *Options, more ...Option) (*Server, error) {
 	s.initLeafNodes(opts)
 	s.tenants.join(s.cluster, s.gateways, s.leaves, edgesOf(opts))
 	s.tenants.tracer = s.tracer()
-	s.initDistant(opts)
+	s.tenants.meters = meters{env: &s.env, tenants: &s.tenants}
+	s.tenants.meters.initDistant(opts)
 	if err := s.initOperator(opts); err != nil {
 		return nil, err
 	}
-	s.initPorts(opts)
-	s.status = status.New(status.Server{
-		ID: s.id, Start: s.start, Options: s.opts.Load, ClientConfig: s.cfg.Load, Health: s.health, Report: s.report,
-		Clients: s.clients.all, Client: s.clients.get, ClientIDs: s.clients.ids, Accounts: s.tenants.all, Account: s.tenants.get,
-		Streams: s.streams.engine.Load, StreamsOff: s.streams.whyOff,
-		Cluster: s.cluster, Gateways: s.gateways, Leaves: s.leaves, Operator: s.operator,
-	}, opts.MaxClosedClients)
+	s.initParts(opts)
 	rules, err := s.compile(opts)
 	if err != nil {
 		return nil, err
@@ -172,8 +162,17 @@ func New(opts *Options, more ...Option) (*Server, error) {
 	return s, nil
 }
 
-// initPorts prepares the ports for clients. Nothing listens yet.
-func (s *Server) initPorts(opts *Options) {
+// initParts gives each part of the server the other parts that it uses. Nothing listens or runs yet.
+func (s *Server) initParts(opts *Options) {
+	s.status = status.New(status.Server{
+		ID: s.id, Start: s.start, Options: s.opts.Load, ClientConfig: s.cfg.Load, Health: s.health, Report: s.report,
+		Clients: s.clients.all, Client: s.clients.get, ClientIDs: s.clients.ids, Accounts: s.tenants.all, Account: s.tenants.get,
+		Streams: s.streams.engine.Load, StreamsOff: s.streams.whyOff,
+		Cluster: s.cluster, Gateways: s.gateways, Leaves: s.leaves, Operator: s.operator,
+	}, opts.MaxClosedClients)
+	s.idle.env, s.idle.clients = &s.env, &s.clients
+	s.loginDelays = loginDelays{env: &s.env, total: &s.status.Totals.AuthFailures}
+	s.streams = streams{env: &s.env, neighbours: &s.tenants.servers, tenants: &s.tenants, operator: s.operator, reloadOptions: s.ReloadOptions}
 	h := (*host)(s)
 	s.nats = natsPort{listener: listener{env: &s.env, texts: natsTexts}, host: h}
 	s.mqtt = mqttPort{

@@ -80,38 +80,38 @@ func (s *sharing) export(x *config.Export) *account.ServiceExport {
 }
 
 // commitImports applies the imports once all accounts exist. Accounts that no longer exist lose theirs.
-func (s *Server) commitImports(o *Options, rules []accountRules, gone []*account.Account) {
-	system := s.systemAccount(o)
+func (t *tenants) commitImports(o *Options, rules []accountRules, gone []*account.Account) {
+	system := t.systemAccount(o)
 	for i := range rules {
-		s.commitImportsOf(o, &rules[i], system)
+		t.commitImportsOf(o, &rules[i], system)
 	}
 	for _, a := range gone {
 		a.SetImports(nil)
 	}
-	for _, a := range s.tenants.all() {
+	for _, a := range t.all() {
 		a.Tell(false)
 	}
 }
 
 // systemAccount is nil if there is none.
-func (s *Server) systemAccount(o *Options) *account.Account {
+func (t *tenants) systemAccount(o *Options) *account.Account {
 	if name := systemName(o); name != "" {
-		return s.tenants.get(name)
+		return t.get(name)
 	}
 	return nil
 }
 
-func (s *Server) commitImportsOf(o *Options, ar *accountRules, system *account.Account) {
+func (t *tenants) commitImportsOf(o *Options, ar *accountRules, system *account.Account) {
 	im := new(account.Imports)
 	for _, r := range ar.imports {
-		from := s.tenants.get(r.from)
+		from := t.get(r.from)
 		if from == nil { // an account of operator mode that a reload has just dropped: the reload then applies all accounts again
 			continue
 		}
 		if r.service != nil {
 			r.service.From = from
 			if l := r.service.Export.Latency; l != nil {
-				l.Meter = s.meter(from)
+				l.Meter = t.meters.of(from)
 			}
 			im.Services = append(im.Services, r.service)
 		} else {
@@ -119,7 +119,7 @@ func (s *Server) commitImportsOf(o *Options, ar *accountRules, system *account.A
 			im.Streams = append(im.Streams, r.stream)
 		}
 	}
-	a := s.tenants.get(ar.name)
+	a := t.get(ar.name)
 	im.Services = append(im.Services, systemImports(a, system, im.Services)...)
 	im.Services = append(im.Services, streamImports(o, a, system, im.Services)...)
 	a.SetImports(im)
@@ -127,41 +127,45 @@ func (s *Server) commitImportsOf(o *Options, ar *accountRules, system *account.A
 
 // meters hold the latency meters, by the name of the account that answers.
 type meters struct {
+	*env
+	tenants *tenants
+	distant *latency.Exchange // nil without other servers or without a system account
+
 	mu     sync.Mutex
 	byName map[string]*latency.Meter
 }
 
 // initDistant prepares the measurement of services across servers.
-func (s *Server) initDistant(opts *Options) {
-	if opts.SystemAccount == "" || s.cluster == nil && s.gateways == nil {
+func (s *meters) initDistant(opts *Options) {
+	if opts.SystemAccount == "" || s.tenants.servers.cluster == nil && s.tenants.servers.gateways == nil {
 		return
 	}
 	system := s.tenants.ensure(opts.SystemAccount, true)
-	s.distant = latency.NewExchange(routewire.Hash(s.id), local.New(system, s.group, s.ClusterName(), rand.Uint64()))
+	s.distant = latency.NewExchange(routewire.Hash(s.id), local.New(system, s.group, s.tenants.servers.clusterName(), rand.Uint64()))
 	s.tenants.distant, system.Distant = s.distant, s.distant
 }
 
-func (s *Server) meter(of *account.Account) *latency.Meter {
-	s.meters.mu.Lock()
-	defer s.meters.mu.Unlock()
-	m := s.meters.byName[of.Name]
+func (s *meters) of(a *account.Account) *latency.Meter {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	m := s.byName[a.Name]
 	if m != nil {
 		return m
 	}
-	if s.meters.byName == nil {
-		s.meters.byName = make(map[string]*latency.Meter)
+	if s.byName == nil {
+		s.byName = make(map[string]*latency.Meter)
 		s.group.Go("latency", s.watchLate)
 		if s.distant != nil {
 			s.distant.Listen()
 		}
 	}
-	m = latency.New(local.New(of, s.group, s.ClusterName(), uint64(len(s.meters.byName))+1), s.distant)
-	s.meters.byName[of.Name] = m
+	m = latency.New(local.New(a, s.group, s.tenants.servers.clusterName(), uint64(len(s.byName))+1), s.distant)
+	s.byName[a.Name] = m
 	return m
 }
 
 // watchLate reports requests that were not answered in time.
-func (s *Server) watchLate(ctx context.Context) {
+func (s *meters) watchLate(ctx context.Context) {
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
 	for {

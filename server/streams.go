@@ -18,12 +18,19 @@ import (
 	"dunlin/internal/core/account"
 	"dunlin/internal/engine/jetstream"
 	"dunlin/internal/ops/config"
+	"dunlin/internal/ops/operator"
 	"dunlin/internal/peer/replication"
 	"dunlin/internal/proto/jsapi"
 )
 
 // streams is the server's part of JetStream.
 type streams struct {
+	*env
+	*neighbours
+	tenants       *tenants
+	operator      *operator.Mode // nil without an operator
+	reloadOptions func(*Options) error
+
 	engine atomic.Pointer[jetstream.Engine] // nil if there is none
 	off    atomic.Pointer[string]           // why there is none although it is configured
 	net    atomic.Pointer[replication.Net]  // to the streams of other servers; nil without a cluster
@@ -35,12 +42,12 @@ type streams struct {
 
 // startStreams opens the streams folder, and gives accounts their streams. If another server has stored something
 // there, it leaves that alone, and continues without streams.
-func (s *Server) startStreams(opts *Options) error {
+func (s *streams) startStreams(opts *Options) error {
 	if !opts.JetStream {
 		return nil
 	}
 	if why := opts.StreamsOff(); why != "" {
-		s.streams.off.Store(&why) // warn has already logged it
+		s.off.Store(&why) // warn has already logged it
 		return nil
 	}
 	dir, err := opts.StreamsDir()
@@ -49,7 +56,7 @@ func (s *Server) startStreams(opts *Options) error {
 	}
 	if foreign := filepath.Join(dir, "jetstream"); hasFiles(foreign) {
 		why := fmt.Sprintf("jetstream has no effect: %s holds the streams of nats-server, which Dunlin does not read and has not touched; name another store_dir", foreign)
-		s.streams.off.Store(&why)
+		s.off.Store(&why)
 		s.log.Warn(why)
 		return nil
 	}
@@ -62,9 +69,9 @@ func (s *Server) startStreams(opts *Options) error {
 		encrypted = ", encrypted"
 	}
 	s.log.Info(fmt.Sprintf("Streams are stored in %s%s; %s", dir, encrypted, syncPolicy(opts.Streams.SyncInterval)))
-	s.streams.engine.Store(e)
+	s.engine.Store(e)
 	if n := e.Neighbour(); n != nil && opts.Streams.Elsewhere == "" && n.Domain != opts.Streams.Domain {
-		(*member)(s).StreamsAt(n.Name, n.Domain) // it was there when this server ended
+		s.foundNATSStreams(n.Name, n.Domain) // it was there when this server ended
 	} else {
 		s.yieldAPI(e, opts)
 	}
@@ -75,7 +82,7 @@ func (s *Server) startStreams(opts *Options) error {
 	if err := s.shareStreams(e, opts); err != nil {
 		return err
 	}
-	s.refreshInfo()
+	s.infoChanged()
 	return e.Settle()
 }
 
@@ -88,7 +95,7 @@ func syncPolicy(interval time.Duration) string {
 }
 
 // shareStreams gives each account its streams, and closes those of accounts that a reload has removed.
-func (s *Server) shareStreams(e *jetstream.Engine, opts *Options) error {
+func (s *streams) shareStreams(e *jetstream.Engine, opts *Options) error {
 	for _, a := range s.tenants.all() {
 		if err := e.Enable(a, streamLimits(opts, a)); err != nil {
 			return err
@@ -98,8 +105,8 @@ func (s *Server) shareStreams(e *jetstream.Engine, opts *Options) error {
 }
 
 // shareStreamsOf does that for one account of operator mode.
-func (s *Server) shareStreamsOf(o *Options, a *account.Account) {
-	if e := s.streams.engine.Load(); e != nil {
+func (s *streams) shareStreamsOf(o *Options, a *account.Account) {
+	if e := s.engine.Load(); e != nil {
 		if err := e.Enable(a, streamLimits(o, a)); err != nil {
 			s.log.Error(fmt.Sprintf("Cannot open the streams of account %s: %v", a.Name, err))
 		}
@@ -107,8 +114,8 @@ func (s *Server) shareStreamsOf(o *Options, a *account.Account) {
 }
 
 // reloadStreams starts or stops the streams, or changes the limits of accounts.
-func (s *Server) reloadStreams(_, opts *Options) {
-	e := s.streams.engine.Load()
+func (s *streams) reloadStreams(_, opts *Options) {
+	e := s.engine.Load()
 	err := error(nil)
 	switch {
 	case opts.JetStream && e == nil:
@@ -116,10 +123,10 @@ func (s *Server) reloadStreams(_, opts *Options) {
 	case e != nil && opts.StreamsOff() != "":
 		s.stopStreams()
 		err = s.startStreams(opts) // it logs why there are none
-		s.refreshInfo()
+		s.infoChanged()
 	case !opts.JetStream:
 		s.stopStreams()
-		s.refreshInfo()
+		s.infoChanged()
 	default:
 		e.SetLimits(streamBounds(opts))
 		s.yieldAPI(e, opts)
@@ -131,21 +138,21 @@ func (s *Server) reloadStreams(_, opts *Options) {
 }
 
 // leaveStreams hands the streams over to other servers of the cluster.
-func (s *Server) leaveStreams() {
-	if e := s.streams.engine.Load(); e != nil {
+func (s *streams) leaveStreams() {
+	if e := s.engine.Load(); e != nil {
 		e.HandOver()
 	}
 }
 
-func (s *Server) stopStreams() {
-	s.streams.off.Store(nil)
-	if e := s.streams.engine.Swap(nil); e != nil {
+func (s *streams) stopStreams() {
+	s.off.Store(nil)
+	if e := s.engine.Swap(nil); e != nil {
 		s.logClose("streams", e.Close())
 		s.stopReplicating()
 	}
 }
 
-func (s *Server) streamOptions(o *Options, dir string) jetstream.Options {
+func (s *streams) streamOptions(o *Options, dir string) jetstream.Options {
 	j := &o.Streams
 	return jetstream.Options{
 		FS: disk.OS, Dir: dir, Tasks: s.group, Log: s.log, Server: o.ServerName, ID: s.id, Requests: int64(j.RequestQueue), Domain: j.Domain, Keys: vault.Keys{Now: j.Key, Previous: j.PreviousKey}, Strict: !j.Lenient, KeepLeaders: j.KeepLeaders, Version: version.NATS,

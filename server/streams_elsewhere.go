@@ -13,16 +13,16 @@ import (
 )
 
 // yieldAPI leaves API calls without a domain to a nats-server of the cluster that has streams, if there is one.
-func (s *Server) yieldAPI(e *jetstream.Engine, o *Options) {
+func (s *streams) yieldAPI(e *jetstream.Engine, o *Options) {
 	if !o.Streams.Beside() {
 		e.Beside(nil)
-		if s.streams.beside.Swap(false) {
+		if s.beside.Swap(false) {
 			s.log.Info("Streams are served as $JS.API.>, too: no nats-server that keeps streams is connected any more")
 		}
 		return
 	}
 	e.Beside(&jetstream.Neighbour{Name: o.Streams.Elsewhere, Domain: o.Streams.ElsewhereDomain})
-	if !s.streams.beside.Swap(true) {
+	if !s.beside.Swap(true) {
 		s.log.Warn(fmt.Sprintf("Streams are served only by their domain, as $JS.%s.API.>: nats-server %q, keeps streams, too, and answers $JS.API.>", o.Streams.Domain, o.Streams.Elsewhere))
 	}
 }

@@ -22,25 +22,26 @@ type subsystem struct {
 // those above it for as long as it runs: when streams end, clients and other servers are still there to be notified,
 // and clients can only connect once everything else is ready.
 func (s *Server) subsystems() []subsystem {
-	ws := &s.webSocket
+	ws, routes := &s.webSocket, clusterSubsystem{&s.env, s.cluster, s.gateways, &s.tenants}
+	gateways, leaves := gatewaySubsystem{&s.env, s.gateways}, leafSubsystem{&s.env, &s.tenants.servers}
 	return slices.DeleteFunc([]subsystem{
-		{start: s.startParker, stop: s.stopParker},
+		{start: s.idle.startParker, stop: s.idle.stopParker},
 		{warn: s.warnOCSP, start: s.startOCSP, stop: s.ocsp.Stop, report: s.reportOCSP},
 		{compile: s.dashboard.compile, start: s.startMonitoring, reload: reloadProfiling, stop: s.web.stop, report: reportMonitoring},
 		{start: s.nats.pickPort, stop: s.nats.close},
 		{compile: ws.compile, warn: ws.warn, start: ws.open, reload: ws.reload, stop: ws.close, report: ws.report},
 		{off: !s.mqtt.on, start: s.mqtt.open, stop: s.mqtt.close},
-		{off: s.gateways == nil, compile: s.compileGateways, warn: s.warnGateways, start: s.startGateways, reload: s.reloadGateways,
+		{off: s.gateways == nil, compile: gateways.compile, warn: gateways.warn, start: gateways.start, reload: gateways.reload,
 			leave: s.gateways.LameDuck, stop: s.gateways.Stop, report: s.status.ReportGateways},
-		{off: s.cluster == nil, compile: s.compileCluster, warn: s.warnCluster, start: s.startCluster, reload: s.reloadCluster,
+		{off: s.cluster == nil, compile: routes.compile, warn: routes.warn, start: routes.start, reload: routes.reload,
 			leave: s.cluster.LameDuck, stop: s.cluster.Stop, report: s.status.ReportCluster},
-		{off: s.leaves == nil, compile: s.compileLeafNodes, start: s.startLeafNodes, reload: s.reloadLeafNodes,
+		{off: s.leaves == nil, compile: leaves.compile, start: leaves.start, reload: leaves.reload,
 			leave: s.leaves.LameDuck, stop: s.leaves.Stop, report: s.status.ReportLeafNodes},
 		{off: s.operator == nil, warn: s.operator.Warn, start: s.operator.Start, reload: s.reloadOperator, stop: s.operator.Stop, report: s.operator.Report},
 		{stop: s.asker.Close, report: s.reportCallouts},
 		{reload: s.reloadClients, stop: s.clients.closeAll, report: s.status.ReportClients},
 		{off: s.system == nil, start: s.startSystem, reload: s.reloadSystem, leave: s.system.LameDuck, stop: s.system.Stop},
-		{start: s.startStreams, reload: s.reloadStreams, leave: s.leaveStreams, stop: s.stopStreams, report: s.status.ReportStreams},
+		{start: s.streams.startStreams, reload: s.streams.reloadStreams, leave: s.streams.leaveStreams, stop: s.streams.stopStreams, report: s.status.ReportStreams},
 		{off: !s.mqtt.on, compile: s.mqtt.compile, warn: s.mqtt.warn, start: s.mqtt.listen, leave: s.mqtt.close, stop: s.mqtt.stop, report: s.mqtt.report},
 		{start: s.nats.listen, leave: s.nats.close, stop: s.nats.close},
 		{off: s.rebalancer == nil, start: s.startRebalancer, report: s.rebalancer.Report},

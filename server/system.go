@@ -115,7 +115,7 @@ func (h *systemHost) ServerInfo() sysapi.ServerInfo { return h.status.ServerInfo
 func (h *systemHost) User(id uint64) sysapi.UserInfo { return h.status.User(id) }
 
 // StreamsAt implements system.Host.
-func (h *systemHost) StreamsAt(name, domain string) { (*member)(h).StreamsAt(name, domain) }
+func (h *systemHost) StreamsAt(name, domain string) { h.streams.foundNATSStreams(name, domain) }
 
 // Account implements system.Host.
 func (h *systemHost) Account(name string) *account.Account { return h.tenants.get(name) }

@@ -28,6 +28,7 @@ type tenants struct {
 	// distant measures services together with other servers; nil if that is not possible.
 	distant account.Distant
 	edges   account.Edges
+	meters  meters
 }
 
 // join sets who receives the interest of accounts. It is called before there are any.

@@ -44,13 +44,13 @@ func (s *Server) warn() {
 }
 
 // warnLinks warns of a block for other servers.
-func (s *Server) warnLinks(block string, door authn.LinkConfig) {
+func (s *env) warnLinks(block string, door authn.LinkConfig) {
 	for _, doubt := range door.Doubts() {
 		s.log.Warn(block + ": " + doubt)
 	}
 }
 
-func (s *Server) warnCluster(opts *Options) {
+func (s clusterSubsystem) warn(opts *Options) {
 	o := &opts.Cluster
 	s.warnLinks("cluster", clusterDoor(o))
 	for _, a := range opts.Accounts {
