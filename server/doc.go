@@ -10,7 +10,7 @@
 //	nc, err := nats.Connect(s.ClientURL())
 //
 // Owns: the life cycle of a server (start, reload, lame duck mode, shutdown) and the table of its subsystems, the table
-// of clients, the accounts, the totals. Does not own: what a subsystem does while it runs.
+// of clients, the accounts, the listeners. Does not own: what a subsystem does while it runs.
 //
 // Concurrency: any goroutine may call any method of Server, with the exceptions that WithLogger and Auth.Custom
 // describe. All goroutines of a server belong to its task group; after Shutdown, none of them is left, nor any open

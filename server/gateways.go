@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net"
@@ -53,8 +54,6 @@ func (n *neighbours) add(a *account.Account) {
 	}
 }
 
-var _ gateway.Server = (*member)(nil)
-
 // Toward implements gateway.Server.
 func (m *member) Toward(hash []byte, account string) sublist.Sink {
 	if m.cluster == nil {
@@ -87,13 +86,6 @@ func (m *member) ServerChanged(id, gatewayURL string) {
 	}
 	if m.system != nil {
 		m.system.Greet()
-	}
-}
-
-// initGateways creates the gateways if they are configured. Nothing listens or dials yet.
-func (s *Server) initGateways(opts *Options) {
-	if opts.Gateway.Enabled() {
-		s.gateways = gateway.New(s.id, opts.Gateway.Name, (*member)(s), s.group.Child("gateways"), s.log)
 	}
 }
 
@@ -170,7 +162,7 @@ func (s *Server) GatewayAddr() net.Addr {
 	return s.gateways.Addr()
 }
 
-// gatewayLogin says which servers may connect from other clusters.
+// gatewayLogin returns the login policy that decides which servers may connect from other clusters.
 func gatewayLogin(o *config.Gateway) authn.LinkConfig {
 	login := authn.LinkConfig{Username: o.Username, Password: o.Password, ClosedBy: o.ClosedBy}
 	for _, r := range o.Remotes {
@@ -197,24 +189,19 @@ func (s gatewaySubsystem) compile(r *rules) error {
 		},
 		Remotes: make(map[string]gateway.Remote), Compression: o.Compression.Mode, Thresholds: o.Compression.RTTThresholds,
 	}
-	var old *link.Config
-	before := s.gateways.Config()
-	if before != nil {
-		old = &before.Config
-	}
-	if err := r.secure("gateway", ocsp.Gateway, &cfg.Config, gatewayLogin(o), o.TLS, old); err != nil {
+	before := cmp.Or(s.gateways.Config(), &gateway.Config{})
+	if err := r.secure("gateway", ocsp.Gateway, &cfg.Config, gatewayLogin(o), o.TLS, &before.Config); err != nil {
 		return err
 	}
 	for _, to := range o.Remotes {
 		one := gateway.Remote{URLs: to.URLs}
 		if to.TLS != nil {
-			tls, err := r.buildTLS(fmt.Sprintf("the tls of gateway %q", to.Name), ocsp.Gateway, to.TLS)
+			block := fmt.Sprintf("the tls of gateway %q", to.Name)
+			tls, err := r.buildTLS(block, ocsp.Gateway, to.TLS)
 			if err != nil {
 				return fmt.Errorf("gateway %q: %w", to.Name, err)
 			}
-			if before != nil {
-				r.renews(fmt.Sprintf("the tls of gateway %q", to.Name), to.TLS, before.Remotes[to.Name].TLS, tls)
-			}
+			r.renews(block, to.TLS, before.Remotes[to.Name].TLS, tls)
 			one.TLS, one.TLSTimeout = link.ClientTLS(tls, to.TLS.Insecure), to.TLS.Timeout
 		}
 		cfg.Remotes[to.Name] = one

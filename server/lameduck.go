@@ -115,7 +115,7 @@ func (s *Server) closeSlowly(d time.Duration) {
 }
 
 // pause waits for d. It returns false if the server is being shut down.
-func (s *Server) pause(d time.Duration) bool {
+func (s *env) pause(d time.Duration) bool {
 	ctx, cancel := context.WithTimeout(s.group.Context(), d)
 	defer cancel()
 	<-ctx.Done()

@@ -1,6 +1,8 @@
 package server
 
 import (
+	"cmp"
+	"crypto/tls"
 	"fmt"
 	"net"
 	"runtime"
@@ -18,8 +20,6 @@ import (
 	"dunlin/internal/peer/link"
 	"dunlin/internal/proto/routewire"
 )
-
-var _ leafnode.Server = (*member)(nil)
 
 // Account implements leafnode.Server.
 func (m *member) Account(name string) *account.Account {
@@ -76,13 +76,6 @@ func edgesOf(opts *Options) account.Edges {
 	return e
 }
 
-// initLeafNodes prepares for leaf nodes and hubs if they are configured. Nothing listens or dials yet.
-func (s *Server) initLeafNodes(opts *Options) {
-	if opts.LeafNodes.Enabled() {
-		s.leaves = leafnode.New((*member)(s), s.group.Child("leaf nodes"), s.log)
-	}
-}
-
 // leafSubsystem configures and starts the connections to leaf nodes and hubs.
 type leafSubsystem struct {
 	*env
@@ -99,7 +92,7 @@ func (s leafSubsystem) start(opts *Options) error {
 		}
 		s.log.Info("Listening for leafnode connections on " + where(o.Host, at))
 		if s.cluster != nil {
-			s.cluster.Refresh() // the others announce the address, too
+			s.cluster.Refresh() // the other servers announce the address, too
 		}
 	}
 	s.leaves.Dial()
@@ -178,8 +171,8 @@ func (s leafSubsystem) compile(r *rules) error {
 	return nil
 }
 
-// leafAuth decides which leaf nodes may connect: the users of the leafnodes block or, if it has none, those for
-// clients.
+// leafAuth decides which leaf nodes may connect: the users of the leafnodes block or, if it has none, the users of the
+// client port.
 func (r *rules) leafAuth() (*authn.Authenticator, error) {
 	auth, o := r.opts.Auth, &r.opts.LeafNodes
 	if len(o.Auth.Users) > 0 {
@@ -193,9 +186,9 @@ func (r *rules) leafAuth() (*authn.Authenticator, error) {
 	return a, err
 }
 
-// compileRemote prepares a remote.
-func (r *rules) compileRemote(to *config.RemoteLeaf) (leafnode.Remote, error) {
-	one := leafnode.Remote{
+// compileRemote prepares the connection to a hub.
+func (r *rules) compileRemote(to *config.RemoteLeaf) (one leafnode.Remote, err error) {
+	one = leafnode.Remote{
 		URLs: to.URLs, Account: to.Account, Credentials: to.Credentials, Seed: to.Nkey,
 		Hub: to.Hub, InOrder: to.NoRandomize, DenyImports: to.DenyImports, DenyExports: to.DenyExports,
 		IgnoreAnnounced: to.IgnoreDiscoveredServers, Isolate: to.Isolate, RequestIsolation: to.RequestIsolation,
@@ -205,28 +198,28 @@ func (r *rules) compileRemote(to *config.RemoteLeaf) (leafnode.Remote, error) {
 	}
 	if p := to.Proxy; p != nil {
 		one.Proxy = &leafnode.Proxy{URL: p.URL, Username: p.Username, Password: p.Password, Timeout: p.Timeout}
-		own := tlsconf.Options{}
-		if p.TLS != nil {
-			own = *p.TLS
-		}
-		own.ClientOnly = true
-		cfg, err := r.buildTLS("the tls of a proxy", ocsp.Leaf, &own)
-		if err != nil {
+		if one.Proxy.TLS, err = r.dialerTLS("the tls of a proxy", *cmp.Or(p.TLS, &TLS{})); err != nil {
 			return one, fmt.Errorf("the proxy of a remote of leafnodes: %w", err)
 		}
-		one.Proxy.TLS = link.ClientTLS(cfg, own.Insecure)
 		one.Proxy.TLS.ServerName = p.URL.Hostname()
 	}
 	if t := to.TLS; t != nil {
-		own := *t
-		own.ClientOnly = true
-		tls, err := r.buildTLS("the tls of a remote of leafnodes", ocsp.Leaf, &own)
-		if err != nil {
+		if one.TLS, err = r.dialerTLS("the tls of a remote of leafnodes", *t); err != nil {
 			return one, fmt.Errorf("a remote of leafnodes: %w", err)
 		}
-		one.TLS, one.TLSTimeout, one.TLSFirst = link.ClientTLS(tls, t.Insecure), t.Timeout, t.HandshakeFirst
+		one.TLSTimeout, one.TLSFirst = t.Timeout, t.HandshakeFirst
 	}
 	return one, nil
+}
+
+// dialerTLS creates the TLS configuration for a connection that a leaf node dials.
+func (r *rules) dialerTLS(block string, t TLS) (*tls.Config, error) {
+	t.ClientOnly = true
+	cfg, err := r.buildTLS(block, ocsp.Leaf, &t)
+	if err != nil {
+		return nil, err
+	}
+	return link.ClientTLS(cfg, t.Insecure), nil
 }
 
 // HubLost implements leafnode.Server.

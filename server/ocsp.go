@@ -3,13 +3,10 @@ package server
 import (
 	"cmp"
 	"crypto/tls"
-	"crypto/x509"
 
 	"dunlin/internal/base/tlsconf"
 	"dunlin/internal/engine/ocsp"
 	"dunlin/internal/ops/config"
-	"dunlin/internal/ops/status"
-	"dunlin/internal/proto/sysapi"
 )
 
 // buildTLS creates the TLS configuration of a block, with OCSP staples and the revocation check of the other side's
@@ -47,34 +44,5 @@ func (s *Server) startOCSP(*Options) error { return s.ocsp.Start() }
 func (s *Server) warnOCSP(*Options) {
 	for _, text := range s.ocsp.Warnings() {
 		s.log.Warn(text)
-	}
-}
-
-// refusals reports refused certificates in the system account.
-type refusals Server
-
-var _ ocsp.Reports = (*refusals)(nil)
-
-// Refused implements ocsp.Reports.
-func (r *refusals) Refused(kind ocsp.Kind, peer *x509.Certificate, why string) {
-	if r.system != nil {
-		r.system.CertificateRefused(string(kind), peer, why)
-	}
-}
-
-// LinkInvalid implements ocsp.Reports.
-func (r *refusals) LinkInvalid(peer, link *x509.Certificate, why string) {
-	if r.system != nil {
-		r.system.CertificateInvalid(peer, link, why)
-	}
-}
-
-func (s *Server) reportOCSP(opts *Options, v *sysapi.Varz) {
-	v.TLSOCSPPeerVerify = status.ChecksRevocation(opts.TLS)
-	if opts.OCSPCache.Off {
-		return
-	}
-	if c := s.ocsp.CacheStats(); c != (ocsp.Stats{}) {
-		v.OCSPCache = &sysapi.OCSPCache{Type: "local", Hits: c.Hits, Misses: c.Misses, Responses: c.Responses, Revoked: c.Revoked, Good: c.Good, Unknown: c.Unknown}
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 
-	"dunlin/internal/core/account"
 	"dunlin/internal/engine/resolver"
 	"dunlin/internal/ops/operator"
 	"dunlin/internal/proto/sysapi"
@@ -18,34 +17,14 @@ func (s *Server) initOperator(opts *Options) (err error) {
 	if !opts.Operator.On() {
 		return nil
 	}
-	if s.operator, err = operator.New(opts, (*operatorHost)(s), s.ocsp, s.group, s.log); err != nil {
+	s.operator, err = operator.New(opts, operator.Config{
+		Host: (*operatorHost)(s), Known: s.tenants.known, Streams: s.streams.engine.Load, Leaves: s.leaves, OCSP: s.ocsp, Group: s.group, Log: s.log,
+	})
+	if err != nil {
 		return err
 	}
 	s.tenants.loader = s.operator.Directory
 	return nil
-}
-
-func (s *Server) reloadOperator(_, opts *Options) {
-	s.operator.Reload(opts)
-	if s.leaves != nil { // leaf nodes were reloaded with the old accounts; clients are reloaded next
-		s.leaves.Judge()
-	}
-}
-
-// Known implements operator.Host.
-func (h *operatorHost) Known(id string) *account.Account { return h.tenants.known(id) }
-
-// HasLeafNodes implements operator.Host.
-func (h *operatorHost) HasLeafNodes(a *account.Account) bool {
-	return h.leaves != nil && h.leaves.In(a) > 0
-}
-
-// StreamPeers implements operator.Host.
-func (h *operatorHost) StreamPeers() int {
-	if e := h.streams.engine.Load(); e != nil {
-		return e.Others()
-	}
-	return 0
 }
 
 // Lookup implements operator.Host.

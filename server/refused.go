@@ -26,8 +26,8 @@ type loginDelays struct {
 	delays logins.Delays
 }
 
-// delayRefusal counts a refused login, and returns how long to delay the response. Clients within this process have no
-// address.
+// delayRefusal counts a refused login, and returns how long to delay the response. Clients within this process have
+// no address, and get no delay.
 func (d *loginDelays) delayRefusal(from netip.Addr) time.Duration {
 	d.total.Add(1)
 	if !from.IsValid() || d.lameDuck() {

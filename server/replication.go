@@ -147,7 +147,7 @@ func (s *streams) foundNATSStreams(name, domain string) {
 		return
 	}
 	if !s.adjusting.CompareAndSwap(false, true) {
-		return // because of another one
+		return // already adjusting because of another nats-server
 	}
 	s.group.Go("streams elsewhere", func(context.Context) {
 		defer s.adjusting.Store(false)
@@ -171,7 +171,7 @@ func (s *streams) stopReplicating() {
 }
 
 // newReplication prepares the exchange of frames with the other servers that share streams. node is the number of this
-// server's store folder, and about adds the streams' part of a Hello. o contains the functions for incoming frames.
+// server's store directory, and about adds the streams' part of a Hello. o contains the functions for incoming frames.
 // connectReplicas connects the servers.
 func (s *streams) newReplication(node uint64, about func(*replication.Hello), o replication.Options) *replication.Net {
 	start := rand.Uint64()

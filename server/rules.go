@@ -332,3 +332,15 @@ func (s *Server) refreshInfo() {
 	next.Info = s.info(s.opts.Load(), old.Auth)
 	s.configure(&next)
 }
+
+// tracingOf returns the trace configuration of a, or nil if it has none.
+func tracingOf(a *Account) *account.Tracing {
+	if a.TraceDest == "" {
+		return nil
+	}
+	t := &account.Tracing{Subject: a.TraceDest, Sampling: a.TraceSampling}
+	if t.Sampling == 0 {
+		t.Sampling = 100
+	}
+	return t
+}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math/rand/v2"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -12,9 +13,12 @@ import (
 	"github.com/nats-io/nkeys"
 
 	"dunlin/internal/base/task"
+	"dunlin/internal/core/account"
 	"dunlin/internal/engine/callout"
+	"dunlin/internal/engine/local"
 	"dunlin/internal/engine/ocsp"
 	"dunlin/internal/engine/oidc"
+	"dunlin/internal/engine/traces"
 	"dunlin/internal/ops/monitor"
 	"dunlin/internal/ops/operator"
 	"dunlin/internal/ops/rebalancer"
@@ -140,12 +144,18 @@ func New(opts *Options, more ...Option) (*Server, error) {
 	if err := s.identify(opts); err != nil {
 		return nil, err
 	}
-	s.ocsp = ocsp.New(s.group, s.log, (*refusals)(s))
+	s.ocsp = ocsp.New(s.group, s.log, (*systemHost)(s))
 	s.initCluster(opts)
-	s.initGateways(opts)
-	s.initLeafNodes(opts)
+	if opts.Gateway.Enabled() {
+		s.gateways = gateway.New(s.id, opts.Gateway.Name, (*member)(s), s.group.Child("gateways"), s.log)
+	}
+	if opts.LeafNodes.Enabled() {
+		s.leaves = leafnode.New((*member)(s), s.group.Child("leaf nodes"), s.log)
+	}
 	s.tenants.join(s.cluster, s.gateways, s.leaves, edgesOf(opts))
-	s.tenants.tracer = s.tracer()
+	s.tenants.tracer = &traces.Tracer{Info: (*systemHost)(s).ServerInfo, Client: func(a *account.Account) *local.Client {
+		return local.New(a, s.group, s.ClusterName(), rand.Uint64())
+	}}
 	s.tenants.meters = meters{env: &s.env, tenants: &s.tenants}
 	s.tenants.meters.initDistant(opts)
 	if err := s.initOperator(opts); err != nil {
@@ -168,7 +178,7 @@ func (s *Server) initParts(opts *Options) {
 		ID: s.id, Start: s.start, Options: s.opts.Load, ClientConfig: s.cfg.Load, Health: s.health, Report: s.report,
 		Clients: s.clients.all, Client: s.clients.get, ClientIDs: s.clients.ids, Accounts: s.tenants.all, Account: s.tenants.get,
 		Streams: s.streams.engine.Load, StreamsOff: s.streams.whyOff,
-		Cluster: s.cluster, Gateways: s.gateways, Leaves: s.leaves, Operator: s.operator,
+		Cluster: s.cluster, Gateways: s.gateways, Leaves: s.leaves, Operator: s.operator, Callouts: s.asker, OCSP: s.ocsp,
 	}, opts.MaxClosedClients)
 	s.idle.env, s.idle.clients = &s.env, &s.clients
 	s.loginDelays = loginDelays{env: &s.env, total: &s.status.Totals.AuthFailures}
@@ -202,7 +212,7 @@ func (s *Server) identify(opts *Options) error {
 	if s.xkey, err = curve.PublicKey(); err != nil {
 		return fmt.Errorf("make the server's curve key: %w", err)
 	}
-	s.asker, err = callout.New(callout.Keys{Server: kp, Curve: curve, XKey: s.xkey}, (*calloutHost)(s), s.group)
+	s.asker, err = callout.New(callout.Keys{Server: kp, Curve: curve, XKey: s.xkey}, (*systemHost)(s), s.group)
 	if err != nil {
 		return fmt.Errorf("make the server's identity: %w", err)
 	}

@@ -31,16 +31,16 @@ type streams struct {
 	operator      *operator.Mode // nil without an operator
 	reloadOptions func(*Options) error
 
-	engine atomic.Pointer[jetstream.Engine] // nil if there is none
-	off    atomic.Pointer[string]           // why there is none although it is configured
+	engine atomic.Pointer[jetstream.Engine] // nil without streams
+	off    atomic.Pointer[string]           // why there are no streams although they are configured
 	net    atomic.Pointer[replication.Net]  // to the streams of other servers; nil without a cluster
 
-	adjusting atomic.Bool // to streams of nats-server
+	adjusting atomic.Bool // a reload is in progress that makes room for the streams of a nats-server
 	beside    atomic.Bool // this server's streams can only be reached through their domain
-	reported  atomic.Bool // that both servers have streams, and no domain distinguishes them
+	reported  atomic.Bool // the log has said that a nats-server also has streams, and no domain distinguishes them
 }
 
-// startStreams opens the streams folder, and gives accounts their streams. If another server has stored something
+// startStreams opens the streams directory, and gives accounts their streams. If another server has stored something
 // there, it leaves that alone, and continues without streams.
 func (s *streams) startStreams(opts *Options) error {
 	if !opts.JetStream {
@@ -104,7 +104,7 @@ func (s *streams) shareStreams(e *jetstream.Engine, opts *Options) error {
 	return e.CloseRemoved()
 }
 
-// shareStreamsOf does that for one account of operator mode.
+// shareStreamsOf gives one account of operator mode its streams.
 func (s *streams) shareStreamsOf(o *Options, a *account.Account) {
 	if e := s.engine.Load(); e != nil {
 		if err := e.Enable(a, streamLimits(o, a)); err != nil {
@@ -175,7 +175,7 @@ func streamBounds(o *Options) jetstream.Limits {
 	}
 }
 
-// ownMemory is how much memory the process may use: the limit of its container or of the Go runtime, or everything that
+// ownMemory returns how much memory the process may use: the limit of its container or of the Go runtime, or everything that
 // the machine has. 0 means unknown.
 func ownMemory() int64 {
 	limit := debug.SetMemoryLimit(-1)
@@ -235,7 +235,7 @@ func accountLimits(s *config.AccountStreams) *jsapi.AccountLimits {
 	}
 }
 
-// limitOf is a limit as the API writes it: -1 is none.
+// limitOf returns a limit as the API writes it, where -1 means unlimited.
 func limitOf[T int | int64](n T) T {
 	switch {
 	case n == account.Nothing:

@@ -26,7 +26,7 @@ func (s *Server) subsystems() []subsystem {
 	gateways, leaves := gatewaySubsystem{&s.env, s.gateways}, leafSubsystem{&s.env, &s.tenants.servers}
 	return slices.DeleteFunc([]subsystem{
 		{start: s.idle.startParker, stop: s.idle.stopParker},
-		{warn: s.warnOCSP, start: s.startOCSP, stop: s.ocsp.Stop, report: s.reportOCSP},
+		{warn: s.warnOCSP, start: s.startOCSP, stop: s.ocsp.Stop, report: s.status.ReportOCSP},
 		{compile: s.dashboard.compile, start: s.startMonitoring, reload: reloadProfiling, stop: s.web.stop, report: reportMonitoring},
 		{start: s.nats.pickPort, stop: s.nats.close},
 		{compile: ws.compile, warn: ws.warn, start: ws.open, reload: ws.reload, stop: ws.close, report: ws.report},
@@ -37,14 +37,14 @@ func (s *Server) subsystems() []subsystem {
 			leave: s.cluster.LameDuck, stop: s.cluster.Stop, report: s.status.ReportCluster},
 		{off: s.leaves == nil, compile: leaves.compile, start: leaves.start, reload: leaves.reload,
 			leave: s.leaves.LameDuck, stop: s.leaves.Stop, report: s.status.ReportLeafNodes},
-		{off: s.operator == nil, warn: s.operator.Warn, start: s.operator.Start, reload: s.reloadOperator, stop: s.operator.Stop, report: s.operator.Report},
-		{stop: s.asker.Close, report: s.reportCallouts},
+		{off: s.operator == nil, warn: s.operator.Warn, start: s.operator.Start, reload: s.operator.Reload, stop: s.operator.Stop, report: s.operator.Report},
+		{stop: s.asker.Close},
 		{reload: s.reloadClients, stop: s.clients.closeAll, report: s.status.ReportClients},
 		{off: s.system == nil, start: s.startSystem, reload: s.reloadSystem, leave: s.system.LameDuck, stop: s.system.Stop},
 		{start: s.streams.startStreams, reload: s.streams.reloadStreams, leave: s.streams.leaveStreams, stop: s.streams.stopStreams, report: s.status.ReportStreams},
 		{off: !s.mqtt.on, compile: s.mqtt.compile, warn: s.mqtt.warn, start: s.mqtt.listen, leave: s.mqtt.close, stop: s.mqtt.stop, report: s.mqtt.report},
 		{start: s.nats.listen, leave: s.nats.close, stop: s.nats.close},
-		{off: s.rebalancer == nil, start: s.startRebalancer, report: s.rebalancer.Report},
+		{off: s.rebalancer == nil, start: s.rebalancer.Start, report: s.rebalancer.Report},
 		{start: ws.listen, leave: ws.close, stop: ws.close},
 	}, func(p subsystem) bool { return p.off })
 }

@@ -3,14 +3,18 @@ package server
 import (
 	"cmp"
 	"context"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"slices"
 	"time"
 
+	"github.com/nats-io/jwt/v2"
+
 	"dunlin/internal/base/loglevel"
 	"dunlin/internal/core/account"
 	"dunlin/internal/core/history"
+	"dunlin/internal/engine/ocsp"
 	"dunlin/internal/ops/dashboard"
 	"dunlin/internal/ops/metrics"
 	"dunlin/internal/ops/monitor"
@@ -58,14 +62,9 @@ func (s *Server) initPages(opts *Options) {
 	if s.cluster != nil {
 		s.rebalancer = &rebalancer.Rebalancer{
 			Options: s.opts.Load, Clients: s.clients.all, NumClients: s.clients.count, LameDuck: s.LameDuck,
-			Cluster: s.cluster, System: s.system, Log: s.log,
+			Cluster: s.cluster, System: s.system, Group: s.group, Log: s.log,
 		}
 	}
-}
-
-func (s *Server) startRebalancer(*Options) error {
-	s.group.Go("balance clients", s.rebalancer.Run)
-	return nil
 }
 
 func (s *Server) startSystem(*Options) error { s.system.Start(); return nil }
@@ -103,7 +102,7 @@ const systemAnswers = 10 * time.Second
 // systemExport is the same for all imports from the system account.
 var systemExport = &account.ServiceExport{Response: account.Streamed, Threshold: systemAnswers}
 
-// systemHost is the server as seen by the system account.
+// systemHost is the server as seen by the system account, and by the services that report to it or use its identity.
 type systemHost Server
 
 var _ system.Host = (*systemHost)(nil)
@@ -117,7 +116,7 @@ func (h *systemHost) User(id uint64) sysapi.UserInfo { return h.status.User(id) 
 // StreamsAt implements system.Host.
 func (h *systemHost) StreamsAt(name, domain string) { h.streams.foundNATSStreams(name, domain) }
 
-// Account implements system.Host.
+// Account implements system.Host and callout.Host.
 func (h *systemHost) Account(name string) *account.Account { return h.tenants.get(name) }
 
 // Accounts implements system.Host.
@@ -177,4 +176,24 @@ func (h *systemHost) LameDuck(id uint64) error {
 		return errors.New("client does not support Lame Duck Mode or is not ready to receive the notification")
 	}
 	return nil
+}
+
+// CalloutServer implements callout.Host.
+func (h *systemHost) CalloutServer() jwt.ServerID {
+	i := h.ServerInfo()
+	return jwt.ServerID{Name: i.Name, Host: i.Host, ID: i.ID, Version: i.Version, Cluster: i.Cluster, Tags: i.Tags}
+}
+
+// Refused implements ocsp.Reports.
+func (h *systemHost) Refused(kind ocsp.Kind, peer *x509.Certificate, why string) {
+	if h.system != nil {
+		h.system.CertificateRefused(string(kind), peer, why)
+	}
+}
+
+// LinkInvalid implements ocsp.Reports.
+func (h *systemHost) LinkInvalid(peer, link *x509.Certificate, why string) {
+	if h.system != nil {
+		h.system.CertificateInvalid(peer, link, why)
+	}
 }

@@ -137,7 +137,14 @@ func (p *webSocket) listen(opts *Options) error {
 		if !p.clients.expect(maxConns(p.opts.Load().MaxConn)) {
 			p.log.Error(fmt.Sprintf("%s - websocket handshake error: %s", nc.RemoteAddr(), wire.TextMaxConnections))
 			p.logClose("refused WebSocket client", nc.Close())
-		} else if !p.group.Go("upgrade", func(ctx context.Context) { p.upgrade(ctx, nc) }) {
+			return
+		}
+		upgrade := func(ctx context.Context) {
+			if serve := p.handshake(ctx, nc); serve != nil {
+				serve()
+			}
+		}
+		if !p.group.Go("upgrade", upgrade) {
 			p.logClose("refused WebSocket client", nc.Close())
 		}
 	})
@@ -153,18 +160,8 @@ func webScheme(o *WebSocket) string {
 
 // reload accepts connections if the websocket block is new. ReloadOptions has already opened the port.
 func (p *webSocket) reload(old, opts *Options) {
-	if old.WebSocket.Enabled() {
-		return
-	}
-	if err := p.listen(opts); err != nil {
-		p.log.Error("Cannot accept WebSocket clients", "error", err)
-	}
-}
-
-// upgrade turns nc into a WebSocket connection, and passes it to the part of the server that serves its path.
-func (p *webSocket) upgrade(ctx context.Context, nc net.Conn) {
-	if serve := p.handshake(ctx, nc); serve != nil {
-		serve()
+	if !old.WebSocket.Enabled() {
+		_ = p.listen(opts) // it never fails; only the table of subsystems needs the result
 	}
 }
 

@@ -17,26 +17,22 @@ import (
 	"dunlin/internal/core/claims"
 	"dunlin/internal/core/sublist"
 	"dunlin/internal/engine/directory"
+	"dunlin/internal/engine/jetstream"
 	"dunlin/internal/engine/ocsp"
 	"dunlin/internal/engine/resolver"
 	"dunlin/internal/ops/config"
+	"dunlin/internal/peer/leafnode"
 	"dunlin/internal/proto/sysapi"
 )
 
-// Host is the server.
+// Host is the server, which puts accounts in force.
 type Host interface {
-	// Known returns an account even if it is gone. It returns nil if the server has never heard of the account.
-	Known(id string) *account.Account
 	// Install puts accounts in force together, because they may import from each other.
 	Install(accounts []Update)
 	// Withdraw takes an account out of force. A call of Changed follows, which closes its clients.
 	Withdraw(id string)
 	// Changed checks the connections of accounts against their new JWTs.
 	Changed(ids []string)
-	// HasLeafNodes reports whether an account has a connection to a leaf node or a hub.
-	HasLeafNodes(a *account.Account) bool
-	// StreamPeers returns the number of other servers that share streams with this one.
-	StreamPeers() int
 	// Lookup asks the other servers for the JWT of an account.
 	Lookup(ctx context.Context, id string) (string, error)
 }
@@ -48,14 +44,21 @@ type Update struct {
 	New   bool // the account was not in force before
 }
 
+// Config contains the parts of the server that operator mode uses.
+type Config struct {
+	Host    Host
+	Known   func(id string) *account.Account // also returns accounts that are gone; nil if the id is unknown
+	Streams func() *jetstream.Engine         // returns nil without JetStream
+	Leaves  *leafnode.Nodes                  // nil without leaf nodes
+	OCSP    *ocsp.Service
+	Group   *task.Group
+	Log     *slog.Logger
+}
+
 // Mode is the operator mode of one server.
 type Mode struct {
+	Config
 	Directory *directory.Directory
-
-	host  Host
-	ocsp  *ocsp.Service
-	group *task.Group
-	log   *slog.Logger
 
 	mu     sync.RWMutex
 	byID   map[string]*config.Signed // the accounts in force
@@ -63,16 +66,13 @@ type Mode struct {
 }
 
 // New prepares operator mode. No account is loaded yet.
-func New(opts *config.Options, host Host, certs *ocsp.Service, group *task.Group, log *slog.Logger) (*Mode, error) {
-	m := &Mode{
-		host: host, ocsp: certs, group: group, log: log,
-		byID: make(map[string]*config.Signed), timers: make(map[string]*time.Timer),
-	}
+func New(opts *config.Options, cfg Config) (*Mode, error) {
+	m := &Mode{Config: cfg, byID: make(map[string]*config.Signed), timers: make(map[string]*time.Timer)}
 	c, err := m.directoryConfig(opts)
 	if err != nil {
 		return nil, err
 	}
-	m.Directory = directory.New(c, m, group, log)
+	m.Directory = directory.New(c, m, m.Group, m.Log)
 	return m, nil
 }
 
@@ -112,7 +112,7 @@ func (m *Mode) resolver(o *config.Operator, trust *claims.Trust) (resolver.Resol
 			if cfg, err = tlsconf.BuildClient(r.TLS); err != nil {
 				return nil, fmt.Errorf("resolver_tls: %w", err)
 			}
-			m.ocsp.Check("Resolver", r.TLS, cfg)
+			m.OCSP.Check("Resolver", r.TLS, cfg)
 		}
 		u, err := resolver.NewURL(r.URL, cfg)
 		if err != nil {
@@ -125,11 +125,11 @@ func (m *Mode) resolver(o *config.Operator, trust *claims.Trust) (resolver.Resol
 		limit = cacheMax
 	}
 	f, err := resolver.OpenFolder(resolver.FolderOptions{
-		FS: disk.OS, Dir: r.Dir, Log: m.log, Limit: limit, Cache: r.Type == config.ResolverCache, TTL: r.TTL, Delete: r.AllowDelete, Hard: r.HardDelete,
+		FS: disk.OS, Dir: r.Dir, Log: m.Log, Limit: limit, Cache: r.Type == config.ResolverCache, TTL: r.TTL, Delete: r.AllowDelete, Hard: r.HardDelete,
 		Others: func(ctx context.Context, id string) (string, error) {
 			ctx, cancel := context.WithTimeout(ctx, r.Timeout)
 			defer cancel()
-			return m.host.Lookup(ctx, id)
+			return m.Host.Lookup(ctx, id)
 		},
 		Trusts: trust.Account,
 	})
@@ -142,7 +142,7 @@ func (m *Mode) resolver(o *config.Operator, trust *claims.Trust) (resolver.Resol
 			_, err = f.Merge(a)
 		}
 		if err != nil {
-			m.log.Error(fmt.Sprintf("resolver_preload: the JWT of account %s is not stored: %v", id, err))
+			m.Log.Error(fmt.Sprintf("resolver_preload: the JWT of account %s is not stored: %v", id, err))
 		}
 	}
 	return f, nil
@@ -153,14 +153,14 @@ const cacheMax = 1000
 
 // Start loads the system account, whose users must be able to log in even when nobody else can.
 func (m *Mode) Start(opts *config.Options) error {
-	m.group.Go("drop unused accounts", func(ctx context.Context) { m.Directory.Sweep(ctx, m.InUse) })
-	m.group.Go("retry accounts of other servers", func(ctx context.Context) { m.Directory.Retry(ctx, m.peersWant) })
-	m.group.Go("verify accounts", func(ctx context.Context) { m.verifyPreload(ctx, &opts.Operator) })
+	m.Group.Go("drop unused accounts", func(ctx context.Context) { m.Directory.Sweep(ctx, m.InUse) })
+	m.Group.Go("retry accounts of other servers", func(ctx context.Context) { m.Directory.Retry(ctx, m.peersWant) })
+	m.Group.Go("verify accounts", func(ctx context.Context) { m.verifyPreload(ctx, &opts.Operator) })
 	if opts.Operator.Resolver.Type == config.ResolverNone || opts.SystemAccount == "" || opts.SystemAccount == account.System {
 		return nil
 	}
-	if err := m.Directory.Load(m.group.Context(), opts.SystemAccount); err != nil {
-		m.log.Warn("The JWT of the system account is missing, and none of its users can log in: " + err.Error())
+	if err := m.Directory.Load(m.Group.Context(), opts.SystemAccount); err != nil {
+		m.Log.Warn("The JWT of the system account is missing, and none of its users can log in: " + err.Error())
 	}
 	return nil
 }
@@ -170,11 +170,11 @@ func (m *Mode) InUse(id string) bool {
 	if c := m.Directory.Current(id); c != nil && c.Authorization.IsEnabled() {
 		return true // its auth callout may have let in users of other accounts
 	}
-	a := m.host.Known(id)
+	a := m.Known(id)
 	if a == nil || a.Gone() {
 		return false
 	}
-	return a.IsSystem || a.Connections() > 0 || a.Streams() != nil || m.host.HasLeafNodes(a) || m.peersWant(id)
+	return a.IsSystem || a.Connections() > 0 || a.Streams() != nil || m.Leaves != nil && m.Leaves.In(a) > 0 || m.peersWant(id)
 }
 
 // verifyPreload logs the configured JWTs that are invalid, before a user fails to log in with one.
@@ -188,7 +188,7 @@ func (m *Mode) verifyPreload(ctx context.Context, o *config.Operator) {
 			return
 		}
 		if _, err := trust.Account(text); err != nil {
-			m.log.Error(fmt.Sprintf("resolver_preload: users of account %s cannot log in: %v", id, err))
+			m.Log.Error(fmt.Sprintf("resolver_preload: users of account %s cannot log in: %v", id, err))
 		}
 	}
 }
@@ -196,17 +196,17 @@ func (m *Mode) verifyPreload(ctx context.Context, o *config.Operator) {
 // Warn logs questionable options.
 func (m *Mode) Warn(opts *config.Options) {
 	if opts.Operator.Resolver.Type == config.ResolverNone {
-		m.log.Warn("There are trusted_keys and no resolver: no account is known, and users cannot log in")
+		m.Log.Warn("There are trusted_keys and no resolver: no account is known, and users cannot log in")
 	}
 }
 
 // LoadAll loads the accounts that have streams, in parallel.
 func (m *Mode) LoadAll(ids []string) {
-	loads := m.group.Child("accounts with streams")
+	loads := m.Group.Child("accounts with streams")
 	for _, id := range ids {
 		loads.Go("load", func(ctx context.Context) {
 			if err := m.Directory.Load(ctx, id); err != nil {
-				m.log.Warn("The streams of an account are not served: " + err.Error())
+				m.Log.Warn("The streams of an account are not served: " + err.Error())
 			}
 		})
 	}
@@ -215,13 +215,16 @@ func (m *Mode) LoadAll(ids []string) {
 }
 
 // Reload applies changed JWTs, and other changes that affect all accounts.
-func (m *Mode) Reload(opts *config.Options) {
+func (m *Mode) Reload(_, opts *config.Options) {
 	c, err := m.directoryConfig(opts)
 	if err != nil { // cannot happen: the options have been validated
-		m.log.Error("Cannot apply the new configuration of operator mode: " + err.Error())
+		m.Log.Error("Cannot apply the new configuration of operator mode: " + err.Error())
 		return
 	}
-	m.Directory.Configure(m.group.Context(), c)
+	m.Directory.Configure(m.Group.Context(), c)
+	if m.Leaves != nil { // leaf nodes were reloaded with the old accounts; clients are reloaded next
+		m.Leaves.Judge()
+	}
 }
 
 // Stop ends all loading of accounts.
@@ -253,21 +256,21 @@ func (m *Mode) Apply(ids []string) {
 		c := m.Directory.Describe(id)
 		if c == nil {
 			m.record(id, nil)
-			m.host.Withdraw(id)
+			m.Host.Withdraw(id)
 			continue
 		}
 		a := config.ReadSigned(c, m.Directory.Describe, now)
 		for _, why := range a.Refused {
-			m.log.Warn(fmt.Sprintf("Account %s (%q): %s", id, c.Name, why))
+			m.Log.Warn(fmt.Sprintf("Account %s (%q): %s", id, c.Name, why))
 		}
 		updates = append(updates, Update{Signed: a, Title: c.Name, New: m.Account(id) == nil})
 		m.record(id, a)
 	}
-	m.host.Install(updates)
+	m.Host.Install(updates)
 }
 
 // Changed implements directory.Host.
-func (m *Mode) Changed(ids []string) { m.host.Changed(ids) }
+func (m *Mode) Changed(ids []string) { m.Host.Changed(ids) }
 
 // record records that a is in force, or with nil that the account is withdrawn. The account is applied again when the
 // token of one of its imports expires.
@@ -284,13 +287,13 @@ func (m *Mode) record(id string, a *config.Signed) {
 	}
 	m.byID[id] = a
 	if !a.Until.IsZero() {
-		m.timers[id] = time.AfterFunc(time.Until(a.Until), func() { m.group.Run(func() { m.Directory.Again([]string{id}) }) })
+		m.timers[id] = time.AfterFunc(time.Until(a.Until), func() { m.Group.Run(func() { m.Directory.Again([]string{id}) }) })
 	}
 }
 
 // peersWant reports whether a route, gateway or leaf node has interest in an account, loaded or not.
 func (m *Mode) peersWant(id string) (wanted bool) {
-	if a := m.host.Known(id); a != nil {
+	if a := m.Known(id); a != nil {
 		a.Subs.All(func(sub *sublist.Sub) bool {
 			wanted = !sub.Kind.Local()
 			return !wanted
@@ -305,8 +308,8 @@ const streamsWait = 500 * time.Millisecond
 // Loaded implements directory.Host. An account with streams is ready once all servers that keep streams have
 // subscribed to its API. Otherwise the first API request would be lost.
 func (m *Mode) Loaded(ctx context.Context, id string) {
-	a := m.host.Known(id)
-	if a == nil || a.Gone() || a.Streams() == nil || m.host.StreamPeers() == 0 {
+	e, a := m.Streams(), m.Known(id)
+	if e == nil || a == nil || a.Gone() || a.Streams() == nil || e.Others() == 0 {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, streamsWait)
@@ -323,7 +326,7 @@ func (m *Mode) Loaded(ctx context.Context, id string) {
 	var found sublist.Result
 	for {
 		a.Subs.Match([]byte(call), &found)
-		if len(found.Peers)+len(found.Beyond) >= m.host.StreamPeers() {
+		if len(found.Peers)+len(found.Beyond) >= e.Others() {
 			return
 		}
 		select {

@@ -3,5 +3,5 @@
 // Owns: which clients move, and what the other servers learn about this one's load. Does not own: how many clients
 // move, and where to (core/balance).
 //
-// Concurrency: Run has one goroutine. Any goroutine may call the other methods.
+// Concurrency: one goroutine moves clients. Any goroutine may call any exported method.
 package rebalancer

@@ -7,9 +7,11 @@ import (
 	"log/slog"
 	"net"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
+	"dunlin/internal/base/task"
 	"dunlin/internal/core/account"
 	"dunlin/internal/core/balance"
 	"dunlin/internal/ops/config"
@@ -28,13 +30,16 @@ type Rebalancer struct {
 	LameDuck   func() bool
 	Cluster    *cluster.Cluster
 	System     *system.System
+	Group      *task.Group
 	Log        *slog.Logger
 
 	active     atomic.Bool
 	movedTotal atomic.Int64
-	recent     recentMoves
 
-	// Only Run uses the remaining fields.
+	mu     sync.Mutex         // taken when a client logs in or is moved
+	recent balance.Departures // the clients that were moved recently
+
+	// Only run uses the remaining fields.
 	plan        balance.Balance
 	moved       int // clients moved since the load became uneven
 	announced   int // the number of clients that was last announced to the other servers
@@ -57,8 +62,13 @@ func (r *Rebalancer) Report(_ *config.Options, v *sysapi.Varz) {
 	v.MovedClients, v.EvensOut = r.movedTotal.Load(), r.active.Load()
 }
 
-// Run balances clients until ctx ends.
-func (r *Rebalancer) Run(ctx context.Context) {
+// Start balances clients until the task group is closed.
+func (r *Rebalancer) Start(*config.Options) error {
+	r.Group.Go("balance clients", r.run)
+	return nil
+}
+
+func (r *Rebalancer) run(ctx context.Context) {
 	tick := time.NewTicker(balance.Every)
 	defer tick.Stop()
 	for {
@@ -99,19 +109,19 @@ func (r *Rebalancer) step(now time.Time) {
 // moveClients moves clients to other servers, idle ones first.
 func (r *Rebalancer) moveClients(now time.Time, opts *config.Options, portions []balance.Portion, urls map[string][]string) {
 	list := r.movable(now, opts)
-	r.recent.begin(now)
+	r.mu.Lock()
+	r.recent.Begin(now)
+	r.mu.Unlock()
 	moving := make(map[*account.Account]int64) // other servers may still count them here when they arrive
 	for _, p := range portions {
 		sent := 0
 		for len(list) > 0 && sent < p.Clients {
-			if acc := list[0].Account(); acc.HasRoom(moving[acc]) {
-				r.recent.add(now, list[0]) // before the move, because the client may come back at once
-				if list[0].Move(urls[p.To]) {
-					sent++
-					moving[acc]++
-				}
-			}
+			c := list[0].Client
 			list = list[1:]
+			if acc := c.Account(); acc.HasRoom(moving[acc]) && r.move(now, c, urls[p.To]) {
+				sent++
+				moving[acc]++
+			}
 		}
 		if sent > 0 && r.moved == 0 {
 			r.Log.Info("Moving clients to servers of the cluster that have fewer")
@@ -122,24 +132,29 @@ func (r *Rebalancer) moveClients(now time.Time, opts *config.Options, portions [
 	}
 }
 
+// move asks c to reconnect to one of urls. It records the move first, because c may come back at once.
+func (r *Rebalancer) move(now time.Time, c *client.Client, urls []string) bool {
+	from := originOf(c)
+	r.mu.Lock()
+	r.recent.Add(now, from)
+	r.mu.Unlock()
+	return c.Move(urls)
+}
+
+type candidate struct {
+	*client.Client
+	idle int64
+}
+
 // movable returns the clients that may be moved, longest idle first.
-func (r *Rebalancer) movable(now time.Time, opts *config.Options) []*client.Client {
-	type candidate struct {
-		*client.Client
-		idle int64
-	}
-	var found []candidate
+func (r *Rebalancer) movable(now time.Time, opts *config.Options) (found []candidate) {
 	for _, c := range r.Clients() {
 		if idle, ok := c.Movable(now); ok && !isLocal(opts, c) {
 			found = append(found, candidate{c, idle})
 		}
 	}
 	slices.SortFunc(found, func(a, b candidate) int { return cmp.Compare(a.idle, b.idle) })
-	list := make([]*client.Client, len(found))
-	for i, c := range found {
-		list[i] = c.Client
-	}
-	return list
+	return found
 }
 
 // isLocal reports whether a client has connected to a loopback address although the server announces other addresses.
@@ -149,4 +164,24 @@ func isLocal(opts *config.Options, c *client.Client) bool {
 	listens := net.ParseIP(opts.Host)
 	everywhere := opts.Host == "" || listens != nil && listens.IsUnspecified()
 	return !ok || everywhere && opts.ClientAdvertise == "" && at.IP.IsLoopback()
+}
+
+// LoggedIn is called for every login. If c was probably moved a moment ago and refused by the other server, it stays
+// here from now on.
+func (r *Rebalancer) LoggedIn(c *client.Client) {
+	from := originOf(c)
+	r.mu.Lock()
+	cameBack := r.recent.Returns(time.Now(), from)
+	r.mu.Unlock()
+	if cameBack {
+		c.Keep()
+	}
+}
+
+func originOf(c *client.Client) balance.Origin {
+	o := balance.Origin{IP: c.IP(), Name: c.ConnectName()}
+	if id := c.Identity(); id != nil {
+		o.Account, o.User = id.Account, id.User
+	}
+	return o
 }

@@ -1,6 +1,7 @@
 package status
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"time"
@@ -36,17 +37,23 @@ func (s *Source) Account(name string) (info sysapi.AccountInfo, ok bool) {
 	}
 	info = sysapi.AccountInfo{
 		Name: a.Name, IsSystem: a.IsSystem, Complete: true, UpdateTime: s.srv.Start, NameTag: a.Name,
-		ClientCount: int(a.Connections()), LeafCount: s.numLeaves(a), SubCount: uint32(a.Subs.Count()),
+		ClientCount: int(a.Connections()), SubCount: uint32(a.Subs.Count()),
+	}
+	if s.srv.Leaves != nil {
+		info.LeafCount = s.srv.Leaves.In(a)
 	}
 	if e := s.srv.Streams(); e != nil {
 		info.JetStream = e.Serves(name)
 	}
 	st := s.Sublist(name)
 	info.Sublist = &st
-	info.Mappings = s.mappingsOf(name)
-	for _, o := range s.srv.Options().Accounts {
+	opts := s.srv.Options()
+	if name == account.Global {
+		info.Mappings = describeMappings(opts.Mappings)
+	}
+	for _, o := range opts.Accounts {
 		if o.Name == name {
-			info.Exports = exportsOf(o)
+			info.Exports, info.Mappings = exportsOf(o), describeMappings(o.Mappings)
 		}
 	}
 	s.addClaims(&info)
@@ -66,6 +73,7 @@ func (s *Source) addClaims(info *sysapi.AccountInfo) {
 		return
 	}
 	info.Exports, info.Complete, info.Expired = exportsOf(a.Account), len(a.Refused) == 0, c.Expired(time.Now())
+	info.Mappings = describeMappings(a.Mappings)
 	info.JWT, info.IssuerKey, info.NameTag, info.Tags, info.UpdateTime = c.Text, c.Issuer, c.Name, c.Tags, time.Unix(c.IssuedAt, 0).UTC()
 	for key, at := range c.Revocations {
 		if info.RevokedUser == nil {
@@ -111,22 +119,7 @@ func importsOf(im *account.Imports) (list []sysapi.ImportInfo) {
 	return list
 }
 
-func (s *Source) mappingsOf(name string) map[string][]sysapi.MapTo {
-	o := s.srv.Options()
-	var list []mapping.Rule
-	if name == account.Global {
-		list = o.Mappings
-	}
-	for _, a := range o.Accounts {
-		if a.Name == name {
-			list = a.Mappings
-		}
-	}
-	if s.srv.Operator != nil {
-		if a := s.srv.Operator.Account(name); a != nil {
-			list = a.Mappings
-		}
-	}
+func describeMappings(list []mapping.Rule) map[string][]sysapi.MapTo {
 	if len(list) == 0 {
 		return nil
 	}
@@ -198,12 +191,9 @@ func userPermissions(p *perm.Permissions) *sysapi.UserPermissions {
 	if p == nil {
 		return nil
 	}
-	out := &sysapi.UserPermissions{Publish: &sysapi.SubjectPermission{}, Subscribe: &sysapi.SubjectPermission{}}
-	if p.Publish != nil {
-		out.Publish.Allow, out.Publish.Deny = p.Publish.Allow, p.Publish.Deny
-	}
-	if p.Subscribe != nil {
-		out.Subscribe.Allow, out.Subscribe.Deny = p.Subscribe.Allow, p.Subscribe.Deny
+	out := &sysapi.UserPermissions{
+		Publish:   (*sysapi.SubjectPermission)(cmp.Or(p.Publish, &perm.Subjects{})),
+		Subscribe: (*sysapi.SubjectPermission)(cmp.Or(p.Subscribe, &perm.Subjects{})),
 	}
 	if p.Responses != nil {
 		out.Responses = &sysapi.ResponsePermission{MaxMsgs: p.Responses.MaxMsgs, Expires: p.Responses.Expires}

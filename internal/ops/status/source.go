@@ -6,9 +6,7 @@ import (
 	"crypto/x509"
 	"encoding/hex"
 	"iter"
-	"net"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -17,10 +15,11 @@ import (
 	"dunlin/internal/base/tlsconf"
 	"dunlin/internal/base/version"
 	"dunlin/internal/core/account"
-	"dunlin/internal/core/perm"
 	"dunlin/internal/core/sublist"
 	"dunlin/internal/engine/broker"
+	"dunlin/internal/engine/callout"
 	"dunlin/internal/engine/jetstream"
+	"dunlin/internal/engine/ocsp"
 	"dunlin/internal/ops/config"
 	"dunlin/internal/ops/monitor"
 	"dunlin/internal/ops/operator"
@@ -45,6 +44,8 @@ type Server struct {
 	ClientIDs    func(dst []uint64) []uint64
 	Accounts     func() []*account.Account
 	Account      func(name string) *account.Account
+	Callouts     *callout.Asker
+	OCSP         *ocsp.Service
 	Streams      func() *jetstream.Engine // returns nil without JetStream
 	Health       func() error
 	StreamsOff   func() error
@@ -196,6 +197,7 @@ func (s *Source) ReportClients(o *config.Options, v *sysapi.Varz) {
 	}
 	v.Connections, v.TotalConnections = len(list), t.Connections.Load()
 	v.StalledClients, v.RefusedLogins = t.Stalled.Load(), t.AuthFailures.Load()
+	v.AuthCallouts, v.AuthCalloutWait = s.srv.Callouts.Totals()
 	v.NearlyFull = rebalancer.NearlyFull(len(list), max(o.MaxConn, 0))
 }
 
@@ -213,25 +215,6 @@ func addTotals(v *sysapi.Varz, t *link.Totals) (slow, stale uint64) {
 	v.SlowConsumers += int64(slow)
 	v.StaleConnections += int64(stale)
 	return slow, stale
-}
-
-// splitAddress returns the parts of "host:port". A part that cannot be parsed is zero.
-func splitAddress(addr string) (host string, port int) {
-	host, digits, _ := net.SplitHostPort(addr)
-	port, _ = strconv.Atoi(digits)
-	return host, port
-}
-
-// writePolicy returns the write deadline and timeout policy of a block as /varz shows them: zero unless the block sets
-// its own.
-func writePolicy(o *config.Options, deadline time.Duration, timeout string) (nanos int64, policy string) {
-	if deadline != o.WriteDeadline {
-		nanos = int64(deadline)
-	}
-	if timeout != "default" {
-		policy = timeout
-	}
-	return nanos, policy
 }
 
 func (s *Source) ConnIDs(dst []uint64) []uint64 { return s.srv.ClientIDs(dst) }
@@ -384,20 +367,6 @@ func (s *Source) Sublist(name string) (st sysapi.SublistStats) {
 	return st
 }
 
-func (s *Source) RoutePermissions() (imports, exports *sysapi.SubjectPermission) {
-	shown := func(p *perm.Subjects) *sysapi.SubjectPermission {
-		if p == nil {
-			return nil
-		}
-		return &sysapi.SubjectPermission{Allow: p.Allow, Deny: p.Deny}
-	}
-	c := &s.srv.Options().Cluster
-	if !c.Enabled() || c.Permissions == nil {
-		return nil, nil
-	}
-	return shown(c.Permissions.Import), shown(c.Permissions.Export)
-}
-
 // AddClosed adds the traffic of a client that has left to the totals, and reports whether the client is now in the list
 // of closed connections.
 func (s *Source) AddClosed(c *client.Client) (listed bool) {
@@ -456,4 +425,15 @@ func (s *Source) ServerInfo() sysapi.ServerInfo {
 // ChecksRevocation reports whether the certificates of clients are checked at a listener.
 func ChecksRevocation(t *tlsconf.Options) bool {
 	return t != nil && t.AskRevoked && (t.Verify || t.VerifyAndMap)
+}
+
+// ReportOCSP adds the revocation check and its cache to /varz.
+func (s *Source) ReportOCSP(opts *config.Options, v *sysapi.Varz) {
+	v.TLSOCSPPeerVerify = ChecksRevocation(opts.TLS)
+	if opts.OCSPCache.Off {
+		return
+	}
+	if c := s.srv.OCSP.CacheStats(); c != (ocsp.Stats{}) {
+		v.OCSPCache = &sysapi.OCSPCache{Type: "local", Hits: c.Hits, Misses: c.Misses, Responses: c.Responses, Revoked: c.Revoked, Good: c.Good, Unknown: c.Unknown}
+	}
 }
