@@ -1,10 +1,7 @@
 package main
 
 import (
-	"context"
 	"os"
-	"os/signal"
-	"syscall"
 
 	"dunlin/internal/ops/auditreport"
 	"dunlin/internal/ops/remote"
@@ -38,9 +35,8 @@ The exit code is 1 after a critical finding or a warning.
 // runAudit prints the findings of an audit of a running system.
 func runAudit(args []string, _, stdout, _ *os.File) error {
 	set := newFlags()
-	var asJSON bool
+	asJSON := set.Bool("json", false, "")
 	var to askFlags
-	set.BoolVar(&asJSON, "json", false, "")
 	to.add(set)
 	if err := parseFlags(set, "audit", args); err != nil {
 		return err
@@ -49,7 +45,7 @@ func runAudit(args []string, _, stdout, _ *os.File) error {
 	if err != nil {
 		return err
 	}
-	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
+	ctx, stop := interruptContext()
 	defer stop()
-	return auditreport.Run(ctx, port, asJSON, stdout)
+	return auditreport.Run(ctx, port, *asJSON, stdout)
 }

@@ -1,11 +1,8 @@
 package main
 
 import (
-	"context"
 	"fmt"
 	"os"
-	"os/signal"
-	"syscall"
 
 	"dunlin/internal/ops/storecheck"
 )
@@ -57,7 +54,7 @@ func runCheckStore(args []string, _, stdout, stderr *os.File) error {
 		return fmt.Errorf("unexpected word %q after the folder", set.Arg(1))
 	}
 	o.Dir = set.Arg(0)
-	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
+	ctx, stop := interruptContext()
 	defer stop()
 	return storecheck.Run(ctx, &o, stdout, stderr)
 }

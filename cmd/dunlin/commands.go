@@ -1,13 +1,16 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"flag"
 	"fmt"
 	"io"
 	"os"
+	"os/signal"
 	"slices"
 	"strings"
+	"syscall"
 
 	"dunlin/internal/ops/output"
 )
@@ -62,4 +65,9 @@ func (c *subcommand) help(to io.Writer, i output.Ink) error {
 	}
 	_, err := io.WriteString(to, b.String())
 	return err
+}
+
+// interruptContext returns a context that Ctrl-C or SIGTERM cancels.
+func interruptContext() (context.Context, context.CancelFunc) {
+	return signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -72,6 +73,18 @@ func (c *subcommand) eachFlag(f func(name, value, text string)) {
 // isFile reports whether a flag takes a file or folder.
 func isFile(value string) bool { return value == "<file>" || value == "<dir>" }
 
+// flagsWithValues returns the flags that take a file, and those that take another value, each separated by spaces.
+func (c *subcommand) flagsWithValues() (files, values string) {
+	c.eachFlag(func(name, value, _ string) {
+		if isFile(value) {
+			files += " " + name
+		} else if value != "" {
+			values += " " + name
+		}
+	})
+	return strings.TrimSpace(files), strings.TrimSpace(values)
+}
+
 func completeBash(b *strings.Builder, all []*subcommand) {
 	b.WriteString(`# bash completion for dunlin, made by "dunlin completion bash"
 _dunlin() {
@@ -79,20 +92,10 @@ _dunlin() {
 	case $([ "$COMP_CWORD" -gt 1 ] && echo "${COMP_WORDS[1]}") in
 `)
 	for _, c := range append(slices.Clone(all[1:]), all[0]) {
-		words, files, values := slices.Clone(c.words), []string(nil), []string(nil)
-		c.eachFlag(func(name, value, _ string) {
-			words = append(words, name)
-			if isFile(value) {
-				files = append(files, name)
-			} else if value != "" {
-				values = append(values, name)
-			}
-		})
-		name := c.name
-		if name == "" {
-			name = "*"
-		}
-		fmt.Fprintf(b, "\t%s)\n\t\twords=%q\n\t\tfiles=%q\n\t\tvalues=%q\n\t\t;;\n", name, strings.Join(words, " "), strings.Join(files, " "), strings.Join(values, " "))
+		words := slices.Clone(c.words)
+		c.eachFlag(func(name, _, _ string) { words = append(words, name) })
+		files, values := c.flagsWithValues()
+		fmt.Fprintf(b, "\t%s)\n\t\twords=%q\n\t\tfiles=%q\n\t\tvalues=%q\n\t\t;;\n", cmp.Or(c.name, "*"), strings.Join(words, " "), files, values)
 	}
 	b.WriteString(`	esac
 	COMPREPLY=()
@@ -121,25 +124,16 @@ _dunlin() {
 		short[c.name] = c.short
 	}
 	for _, c := range append(slices.Clone(all[1:]), all[0]) {
-		name := c.name
-		if name == "" {
-			name = "*"
-		}
-		fmt.Fprintf(b, "\t%s)\n\t\tnames=(", name)
+		fmt.Fprintf(b, "\t%s)\n\t\tnames=(", cmp.Or(c.name, "*"))
 		for _, word := range c.words {
 			b.WriteString("\n\t\t\t" + quoted(word+":"+short[word], `'\''`))
 		}
 		b.WriteString("\n\t\t)\n\t\tflags=(")
-		var files, values []string
-		c.eachFlag(func(name, value, text string) {
+		c.eachFlag(func(name, _, text string) {
 			b.WriteString("\n\t\t\t" + quoted(name+":"+strings.ReplaceAll(text, ":", `\:`), `'\''`))
-			if isFile(value) {
-				files = append(files, name)
-			} else if value != "" {
-				values = append(values, name)
-			}
 		})
-		fmt.Fprintf(b, "\n\t\t)\n\t\tfiles=(%s)\n\t\tvalues=(%s)\n\t\t;;\n", strings.Join(files, " "), strings.Join(values, " "))
+		files, values := c.flagsWithValues()
+		fmt.Fprintf(b, "\n\t\t)\n\t\tfiles=(%s)\n\t\tvalues=(%s)\n\t\t;;\n", files, values)
 	}
 	b.WriteString(`	esac
 	(( $files[(Ie)$words[CURRENT-1]] )) && { _files; return }

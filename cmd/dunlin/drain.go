@@ -1,11 +1,8 @@
 package main
 
 import (
-	"context"
 	"errors"
 	"os"
-	"os/signal"
-	"syscall"
 
 	"dunlin/internal/ops/drain"
 )
@@ -30,7 +27,6 @@ Connect to another server of the system, as a user of the system account.
 		{"streams_single", "", "Streams without another replica, which are unavailable while it is stopped"},
 		{"drained", "", "Whether it may be stopped"},
 	},
-
 	run: runDrain,
 }
 
@@ -38,8 +34,7 @@ Connect to another server of the system, as a user of the system account.
 func runDrain(args []string, _, stdout, _ *os.File) error {
 	set := newFlags()
 	var to loginFlags
-	asJSON := false
-	set.BoolVar(&asJSON, "json", false, "")
+	asJSON := set.Bool("json", false, "")
 	to.add(set)
 	if err := parseFlags(set, "drain", args); err != nil {
 		return err
@@ -51,7 +46,7 @@ func runDrain(args []string, _, stdout, _ *os.File) error {
 	if err != nil {
 		return err
 	}
-	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
+	ctx, stop := interruptContext()
 	defer stop()
-	return drain.Run(ctx, login, set.Arg(0), asJSON, stdout)
+	return drain.Run(ctx, login, set.Arg(0), *asJSON, stdout)
 }

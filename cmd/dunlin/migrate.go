@@ -1,12 +1,9 @@
 package main
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"os"
-	"os/signal"
-	"syscall"
 
 	"dunlin/internal/ops/migrate"
 	"dunlin/internal/ops/remote"
@@ -40,7 +37,8 @@ same command again. The old side keeps its messages.
 	run: runMigrate,
 }
 
-func parseMigrateFlags(args []string) (*migrate.Command, error) {
+// runMigrate moves streams from one server or cluster to another.
+func runMigrate(args []string, stdin, stdout, stderr *os.File) error {
 	f, set := new(migrate.Command), newFlags()
 	o, to := &f.Options, askFlags{}
 	o.From.Name, o.To.Name = "dunlin migrate", "dunlin migrate"
@@ -54,26 +52,20 @@ func parseMigrateFlags(args []string) (*migrate.Command, error) {
 	set.StringVar(&o.To.Credentials, "to-creds", "", "")
 	to.add(set)
 	if err := parseFlags(set, "migrate", args); err != nil {
-		return nil, err
+		return err
 	}
 	switch {
 	case set.NArg() > 0:
-		return nil, fmt.Errorf("unexpected word %q; dunlin migrate --help lists the flags", set.Arg(0))
+		return fmt.Errorf("unexpected word %q; dunlin migrate --help lists the flags", set.Arg(0))
 	case o.From.URLs == "" || o.To.URLs == "":
-		return nil, errors.New("dunlin migrate needs --from and --to, such as --from nats://old:4222 --to nats://new:4222")
+		return errors.New("dunlin migrate needs --from and --to, such as --from nats://old:4222 --to nats://new:4222")
 	}
 	config, err := remote.TLSConfig(to.ca, to.cert, to.key)
-	o.From.TLS, o.To.TLS = config, config
-	return f, err
-}
-
-// runMigrate moves streams from one server or cluster to another.
-func runMigrate(args []string, stdin, stdout, stderr *os.File) error {
-	f, err := parseMigrateFlags(args)
 	if err != nil {
 		return err
 	}
-	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
+	o.From.TLS, o.To.TLS = config, config
+	ctx, stop := interruptContext()
 	defer stop()
 	return f.Run(ctx, stdin, stdout, stderr)
 }

@@ -1,12 +1,9 @@
 package main
 
 import (
-	"context"
 	"errors"
 	"os"
-	"os/signal"
 	"strings"
-	"syscall"
 
 	"dunlin/internal/ops/mqttadmin"
 	"dunlin/internal/ops/remote"
@@ -35,53 +32,36 @@ var mqttCommand = subcommand{
 	run:   runMQTT,
 }
 
-// mqttFlags are the flags of "dunlin mqtt".
-type mqttFlags struct {
-	login        *remote.Login
-	action       string
-	client, user string
-	asJSON       bool
-}
-
-func parseMQTTFlags(args []string) (*mqttFlags, error) {
-	f, set := new(mqttFlags), newFlags()
-	var to loginFlags
-	set.StringVar(&f.user, "user", "", "")
-	set.BoolVar(&f.asJSON, "json", false, "")
-	to.add(set)
-	if len(args) > 0 && !strings.HasPrefix(args[0], "-") {
-		f.action, args = args[0], args[1:]
-	}
-	if err := parseFlags(set, "mqtt", args); err != nil {
-		return nil, err
-	}
-	switch {
-	case f.action == "sessions" && set.NArg() == 0:
-	case f.action == "remove" && set.NArg() == 1:
-		f.client = set.Arg(0)
-	default:
-		return nil, errors.New("dunlin mqtt needs \"sessions\", or \"remove\" and one client id; see dunlin mqtt --help")
-	}
-	var err error
-	f.login, err = to.login("dunlin mqtt")
-	return f, err
-}
-
 // runMQTT lists and deletes the persistent sessions of MQTT clients.
 func runMQTT(args []string, _, stdout, _ *os.File) error {
-	f, err := parseMQTTFlags(args)
+	set := newFlags()
+	user, asJSON := set.String("user", "", ""), set.Bool("json", false, "")
+	var to loginFlags
+	to.add(set)
+	action := ""
+	if len(args) > 0 && !strings.HasPrefix(args[0], "-") {
+		action, args = args[0], args[1:]
+	}
+	if err := parseFlags(set, "mqtt", args); err != nil {
+		return err
+	}
+	list, remove := action == "sessions" && set.NArg() == 0, action == "remove" && set.NArg() == 1
+	if !list && !remove {
+		return errors.New("dunlin mqtt needs \"sessions\", or \"remove\" and one client id; see dunlin mqtt --help")
+	}
+	login, err := to.login("dunlin mqtt")
 	if err != nil {
 		return err
 	}
-	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
+	ctx, stop := interruptContext()
 	defer stop()
-	c, err := remote.Dial(ctx, f.login)
+	c, err := remote.Dial(ctx, login)
 	if err != nil {
 		return err
 	}
 	defer c.Close()
-	if f.action == "remove" {
-		return mqttadmin.RemoveSession(ctx, c, f.client, f.user)
+	if remove {
+		return mqttadmin.RemoveSession(ctx, c, set.Arg(0), *user)
 	}
-	return mqttadmin.PrintSessions(ctx, c, f.asJSON, stdout)
+	return mqttadmin.PrintSessions(ctx, c, *asJSON, stdout)
 }

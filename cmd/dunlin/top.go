@@ -1,10 +1,7 @@
 package main
 
 import (
-	"context"
 	"os"
-	"os/signal"
-	"syscall"
 	"time"
 
 	"dunlin/internal/ops/remote"
@@ -77,7 +74,7 @@ func runTop(args []string, _, stdout, _ *os.File) error {
 	if err != nil {
 		return err
 	}
-	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
+	ctx, stop := interruptContext()
 	defer stop()
 	return top.Run(ctx, port, &o, stdout)
 }

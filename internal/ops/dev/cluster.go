@@ -29,7 +29,7 @@ type devCluster struct {
 	least  slog.LevelVar // the lowest level that is shown
 	ports  []Ports
 	nodes  []Server
-	launch func(node int) (Server, error) // nil for servers in this process
+	launch func(node int) (Server, error) // starts a node, by default in this process
 }
 
 // Server is a running node.
@@ -41,7 +41,9 @@ type Server interface {
 
 func newDevCluster(f *Options, i output.Ink, screen *Screen) *devCluster {
 	c := &devCluster{flags: f, ink: i, screen: screen, choose: Choose}
-	if c.least.Set(slog.LevelWarn); f.Logs || f.Debug || f.Trace {
+	c.launch = c.run
+	c.least.Set(slog.LevelWarn)
+	if f.Logs || f.Debug || f.Trace {
 		c.least.Set(loglevel.Trace)
 	}
 	return c
@@ -79,12 +81,8 @@ func (c *devCluster) startNode(i int, want Ports) error {
 	if err != nil {
 		return err
 	}
-	launch := c.run
-	if c.launch != nil {
-		launch = c.launch
-	}
 	c.ports = append(c.ports, ports)
-	node, err := launch(i)
+	node, err := c.launch(i)
 	if err != nil {
 		c.ports = c.ports[:i]
 		return err
@@ -228,21 +226,28 @@ func (c *devCluster) report() *Report {
 	return r
 }
 
+// table lays out a heading and one row per node. A column named "state" is coloured by its content.
+func (c *devCluster) table(rows [][]string) string {
+	return Table(rows, func(row, column int, text string) string {
+		switch {
+		case row == 0:
+			return c.ink.Heading(text)
+		case column == 0:
+			return c.paint(row-1, text)
+		case rows[0][column] == "state":
+			return c.ink.Paint(cmp.Or(devStateColours[text], "33"), text)
+		}
+		return text
+	})
+}
+
 // show prints the addresses of the nodes, and starts the demo if the user asked for it.
 func (c *devCluster) show(demo *task.Group) error {
 	rows := [][]string{{"node", "clients", "other servers", "monitoring", "devices", "browsers"}}
 	for _, u := range c.report().Nodes {
 		rows = append(rows, []string{u.Name, u.Clients, cmp.Or(u.Servers, "-"), u.Monitoring, cmp.Or(u.Devices, "-"), u.Browsers})
 	}
-	table := Table(rows, func(row, column int, text string) string {
-		switch {
-		case row == 0:
-			return c.ink.Heading(text)
-		case column == 0:
-			return c.paint(row-1, text)
-		}
-		return text
-	})
+	table := c.table(rows)
 	more := "Ctrl-C stops them all; --demo shows traffic, --logs what the servers log."
 	if c.flags.Demo {
 		more = "Ctrl-C stops them all; --logs shows what the servers log."

@@ -1,7 +1,6 @@
 package dev
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -359,17 +358,7 @@ func (l *devLive) draw() {
 		}
 		cells = append(cells, row)
 	}
-	text := Table(cells, func(row, column int, text string) string {
-		switch {
-		case row == 0:
-			return l.ink.Heading(text)
-		case column == 0:
-			return l.paint(row-1, text)
-		case column == 1:
-			return l.ink.Paint(cmp.Or(devStateColours[text], "33"), text)
-		}
-		return text
-	})
+	text := l.table(cells)
 	if more := len(l.rows) - room; more > 0 {
 		text += fmt.Sprintf("... and %s\n", output.Count(more, "server"))
 	}

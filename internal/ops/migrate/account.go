@@ -124,10 +124,13 @@ func (c *account) consumers(ctx context.Context, stream string) ([]*jsapi.Consum
 	}
 }
 
-// pause pauses a consumer until a time; zero resumes it.
+// pause pauses a consumer until a time; zero resumes it. A consumer that has ended meanwhile is no error.
 func (c *account) pause(ctx context.Context, stream, consumer string, until time.Time) error {
 	_, err := call[jsapi.PauseResponse](ctx, c, "CONSUMER.PAUSE."+stream+"."+consumer, &jsapi.PauseRequest{PauseUntil: until})
-	return err
+	if err != nil && !errors.Is(err, jsapi.ErrConsumerNotFound) {
+		return fmt.Errorf("consumer %q: %w", consumer, err)
+	}
+	return nil
 }
 
 func (c *account) update(ctx context.Context, config *jsapi.StreamConfig) error {

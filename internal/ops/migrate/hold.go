@@ -3,7 +3,6 @@ package migrate
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"maps"
 	"strings"
@@ -95,8 +94,8 @@ func (c *account) rest(ctx context.Context, stream string) error {
 		if one.Paused {
 			continue
 		}
-		if err := c.pause(ctx, stream, one.Name, pausedHere); err != nil && !errors.Is(err, jsapi.ErrConsumerNotFound) {
-			return fmt.Errorf("consumer %q: %w", one.Name, err)
+		if err := c.pause(ctx, stream, one.Name, pausedHere); err != nil {
+			return err
 		}
 	}
 	late, idle, before := time.Now().Add(restMax), time.Now().Add(idleMax), -1
@@ -121,8 +120,8 @@ func (c *account) resume(ctx context.Context, stream string) error {
 	}
 	for _, one := range consumers {
 		if until := one.Config.PauseUntil; until != nil && until.Equal(pausedHere) {
-			if err := c.pause(ctx, stream, one.Name, time.Time{}); err != nil && !errors.Is(err, jsapi.ErrConsumerNotFound) {
-				return fmt.Errorf("consumer %q: %w", one.Name, err)
+			if err := c.pause(ctx, stream, one.Name, time.Time{}); err != nil {
+				return err
 			}
 		}
 	}

@@ -95,21 +95,9 @@ type connectionID struct {
 
 type topCounts struct {
 	ID, Name, Cluster string
-	Varz              struct {
-		Now           time.Time
-		Start         time.Time
-		InMsgs        int64 `json:"in_client_msgs"`
-		OutMsgs       int64 `json:"out_client_msgs"`
-		InBytes       int64 `json:"in_client_bytes"`
-		OutBytes      int64 `json:"out_client_bytes"`
-		Connections   int
-		Subscriptions int
-		SlowConsumers int64 `json:"slow_consumers"`
-		CPU           float64
-		Mem           int64
-	}
-	Healthz struct{ Status, Error string }
-	Connz   struct{ Connections []topClient }
+	Varz              sysapi.Varz
+	Healthz           struct{ Status, Error string }
+	Connz             struct{ Connections []topClient }
 }
 
 type topClient struct {
@@ -160,14 +148,19 @@ type View struct {
 	Connections []*topConnection `json:"connections"`
 }
 
+// throughput is per second, and counts what the server receives as "in".
+type throughput struct {
+	MsgsIn   float64 `json:"msgs_in"`
+	MsgsOut  float64 `json:"msgs_out"`
+	BytesIn  float64 `json:"bytes_in"`
+	BytesOut float64 `json:"bytes_out"`
+}
+
 type topServer struct {
-	Name          string    `json:"name"`
-	Cluster       string    `json:"cluster,omitempty"`
-	Fault         string    `json:"fault,omitempty"`
-	MsgsIn        float64   `json:"msgs_in"`
-	MsgsOut       float64   `json:"msgs_out"`
-	BytesIn       float64   `json:"bytes_in"`
-	BytesOut      float64   `json:"bytes_out"`
+	Name    string `json:"name"`
+	Cluster string `json:"cluster,omitempty"`
+	Fault   string `json:"fault,omitempty"`
+	throughput
 	Connections   int       `json:"connections"`
 	Subscriptions int       `json:"subscriptions"`
 	SlowConsumers int64     `json:"slow_consumers"`
@@ -177,19 +170,16 @@ type topServer struct {
 }
 
 type topConnection struct {
-	Server        string  `json:"server"`
-	Cid           uint64  `json:"cid"`
-	Name          string  `json:"name,omitempty"`
-	Address       string  `json:"address"`
-	Account       string  `json:"account,omitempty"`
-	User          string  `json:"user,omitempty"`
-	MsgsIn        float64 `json:"msgs_in"`
-	MsgsOut       float64 `json:"msgs_out"`
-	BytesIn       float64 `json:"bytes_in"`
-	BytesOut      float64 `json:"bytes_out"`
-	Pending       int64   `json:"pending"`
-	Subscriptions int     `json:"subscriptions"`
-	RTT           string  `json:"rtt,omitempty"`
+	Server  string `json:"server"`
+	Cid     uint64 `json:"cid"`
+	Name    string `json:"name,omitempty"`
+	Address string `json:"address"`
+	Account string `json:"account,omitempty"`
+	User    string `json:"user,omitempty"`
+	throughput
+	Pending       int64  `json:"pending"`
+	Subscriptions int    `json:"subscriptions"`
+	RTT           string `json:"rtt,omitempty"`
 	rtt           time.Duration
 }
 
@@ -199,7 +189,7 @@ func (s *topSample) since(before *topSample) *View {
 	for _, now := range s.servers {
 		n := now.Varz
 		t := topServer{
-			Name: now.Name, Cluster: now.Cluster, Connections: n.Connections, Subscriptions: n.Subscriptions,
+			Name: now.Name, Cluster: now.Cluster, Connections: n.Connections, Subscriptions: int(n.Subscriptions),
 			SlowConsumers: n.SlowConsumers, CPU: n.CPU, Memory: n.Mem, Start: n.Start,
 		}
 		if now.Healthz.Status != "ok" {
@@ -208,8 +198,8 @@ func (s *topSample) since(before *topSample) *View {
 		if i := before.find(now.ID); i >= 0 {
 			was := before.servers[i].Varz
 			each := remote.Rates(n.Now.Sub(was.Now))
-			t.MsgsIn, t.MsgsOut = each(n.InMsgs, was.InMsgs), each(n.OutMsgs, was.OutMsgs)
-			t.BytesIn, t.BytesOut = each(n.InBytes, was.InBytes), each(n.OutBytes, was.OutBytes)
+			t.MsgsIn, t.MsgsOut = each(n.InClientMsgs, was.InClientMsgs), each(n.OutClientMsgs, was.OutClientMsgs)
+			t.BytesIn, t.BytesOut = each(n.InClientBytes, was.InClientBytes), each(n.OutClientBytes, was.OutClientBytes)
 		}
 		v.Servers = append(v.Servers, t)
 	}

@@ -23,7 +23,7 @@ func TestTopRates(t *testing.T) {
 		s := &topSample{at: time.Unix(100, 0).Add(at), connections: map[connectionID]topClient{}}
 		for id, in := range map[string]int64{"a": msgs, "b": restarted} {
 			c := topCounts{ID: id, Name: id}
-			c.Varz.Now, c.Varz.InMsgs, c.Healthz.Status = s.at, in, "ok"
+			c.Varz.Now, c.Varz.InClientMsgs, c.Healthz.Status = s.at, in, "ok"
 			s.servers = append(s.servers, c)
 			s.connections[connectionID{id, 1}] = topClient{Cid: 1, server: id, InBytes: in}
 		}
