@@ -17,7 +17,7 @@ The exit code is 1 after a critical finding or a warning.
 `,
 	flags: []section{{"Flags", append([]flagHelp{
 		{"--json", "", "Print JSON instead of text"},
-	}, askHelp...)}},
+	}, tlsHelp...)}},
 	json: []flagHelp{
 		{"now", "", "When the servers were asked"},
 		{"servers", "", "Names of those that answered"},
@@ -36,16 +36,16 @@ The exit code is 1 after a critical finding or a warning.
 func runAudit(args []string, _, stdout, _ *os.File) error {
 	set := newFlags()
 	asJSON := set.Bool("json", false, "")
-	var to askFlags
+	var to tlsFlags
 	to.add(set)
 	if err := parseFlags(set, "audit", args); err != nil {
 		return err
 	}
-	port, err := to.port(set)
+	monitor, err := to.monitor(set)
 	if err != nil {
 		return err
 	}
 	ctx, stop := interruptContext()
 	defer stop()
-	return auditreport.Run(ctx, port, *asJSON, stdout)
+	return auditreport.Run(ctx, monitor, *asJSON, stdout)
 }

@@ -39,7 +39,7 @@ Without --repair, it changes nothing. The exit code is 1 if any damage remains.
 	run: runCheckStore,
 }
 
-// runCheckStore checks the folder that holds the streams.
+// runCheckStore checks the directory that holds the streams.
 func runCheckStore(args []string, _, stdout, stderr *os.File) error {
 	set := newFlags()
 	var o storecheck.Options

@@ -39,14 +39,14 @@ func runCompletion(args []string, _, stdout, _ *os.File) error {
 		return errors.New("dunlin completion needs the name of a shell: bash, zsh or fish")
 	}
 	var b strings.Builder
-	write(&b, completed())
+	write(&b, completionTargets())
 	_, err := io.WriteString(stdout, b.String())
 	return err
 }
 
-// completed returns all commands. The first has no name: it is the server itself, and the names of the others may
+// completionTargets returns all commands. The first has no name: it is the server itself, and the names of the others may
 // follow it.
-func completed() []*subcommand {
+func completionTargets() []*subcommand {
 	server := &subcommand{flags: sections}
 	for _, c := range commands() {
 		server.words = append(server.words, c.name)
@@ -70,7 +70,7 @@ func (c *subcommand) eachFlag(f func(name, value, text string)) {
 	}
 }
 
-// isFile reports whether a flag takes a file or folder.
+// isFile reports whether a flag takes a file or directory.
 func isFile(value string) bool { return value == "<file>" || value == "<dir>" }
 
 // flagsWithValues returns the flags that take a file, and those that take another value, each separated by spaces.
@@ -107,8 +107,10 @@ complete -o default -F _dunlin dunlin
 `)
 }
 
-// quoted puts text between single quotes.
-func quoted(text, quote string) string { return "'" + strings.ReplaceAll(text, "'", quote) + "'" }
+// singleQuote puts text between single quotes, and replaces those in it with escape.
+func singleQuote(text, escape string) string {
+	return "'" + strings.ReplaceAll(text, "'", escape) + "'"
+}
 
 func completeZsh(b *strings.Builder, all []*subcommand) {
 	b.WriteString(`#compdef dunlin
@@ -126,11 +128,11 @@ _dunlin() {
 	for _, c := range append(slices.Clone(all[1:]), all[0]) {
 		fmt.Fprintf(b, "\t%s)\n\t\tnames=(", cmp.Or(c.name, "*"))
 		for _, word := range c.words {
-			b.WriteString("\n\t\t\t" + quoted(word+":"+short[word], `'\''`))
+			b.WriteString("\n\t\t\t" + singleQuote(word+":"+short[word], `'\''`))
 		}
 		b.WriteString("\n\t\t)\n\t\tflags=(")
 		c.eachFlag(func(name, _, text string) {
-			b.WriteString("\n\t\t\t" + quoted(name+":"+strings.ReplaceAll(text, ":", `\:`), `'\''`))
+			b.WriteString("\n\t\t\t" + singleQuote(name+":"+strings.ReplaceAll(text, ":", `\:`), `'\''`))
 		})
 		files, values := c.flagsWithValues()
 		fmt.Fprintf(b, "\n\t\t)\n\t\tfiles=(%s)\n\t\tvalues=(%s)\n\t\t;;\n", files, values)
@@ -155,9 +157,9 @@ func completeFish(b *strings.Builder, all []*subcommand) {
 		for _, word := range c.words {
 			text := ""
 			if i := slices.IndexFunc(all, func(other *subcommand) bool { return other.name == word }); i > 0 {
-				text = " -d " + quoted(all[i].short, `\'`)
+				text = " -d " + singleQuote(all[i].short, `\'`)
 			}
-			fmt.Fprintf(b, "complete -c dunlin -f -n %s -a %s%s\n", quoted(when, ""), word, text)
+			fmt.Fprintf(b, "complete -c dunlin -f -n %s -a %s%s\n", singleQuote(when, ""), word, text)
 		}
 		c.eachFlag(func(name, value, text string) {
 			kind := "-l " + strings.TrimPrefix(name, "--")
@@ -171,7 +173,7 @@ func completeFish(b *strings.Builder, all []*subcommand) {
 			} else if value != "" {
 				kind += " -x"
 			}
-			fmt.Fprintf(b, "complete -c dunlin -n %s %s -d %s\n", quoted(when, ""), kind, quoted(text, `\'`))
+			fmt.Fprintf(b, "complete -c dunlin -n %s %s -d %s\n", singleQuote(when, ""), kind, singleQuote(text, `\'`))
 		})
 	}
 }

@@ -9,24 +9,24 @@ import (
 	"dunlin/internal/ops/remote"
 )
 
-// clientPort is the usual address of a server's client port.
-const clientPort = "nats://127.0.0.1:4222"
+// defaultServerURL is the usual address of a server's client port.
+const defaultServerURL = "nats://127.0.0.1:4222"
 
 // loginHelp describes the flags of commands that connect as a client.
 var loginHelp = append([]flagHelp{
 	{"-s, --server", "<url,url>", "Servers to connect to, nats://user:password@host:4222 (default: this machine)"},
 	{"--creds", "<file>", "Credentials to log in with"},
-}, askHelp...)
+}, tlsHelp...)
 
 // loginFlags say how to connect as a client.
 type loginFlags struct {
 	urls, creds string
-	tls         askFlags
+	tls         tlsFlags
 }
 
 func (f *loginFlags) add(set *flag.FlagSet) {
-	set.StringVar(&f.urls, "s", clientPort, "")
-	set.StringVar(&f.urls, "server", clientPort, "")
+	set.StringVar(&f.urls, "s", defaultServerURL, "")
+	set.StringVar(&f.urls, "server", defaultServerURL, "")
 	set.StringVar(&f.creds, "creds", "", "")
 	f.tls.add(set)
 }
@@ -37,24 +37,24 @@ func (f *loginFlags) login(name string) (*remote.Login, error) {
 	return &remote.Login{Name: name, URLs: f.urls, Credentials: f.creds, TLS: config}, err
 }
 
-// askHelp describes the flags of commands that query a monitoring port.
-var askHelp = []flagHelp{
+// tlsHelp describes the TLS flags of all commands that connect to a server.
+var tlsHelp = []flagHelp{
 	{"--tlscacert", "<file>", "CA certificates to check the server's certificate with"},
 	{"--tlscert", "<file>", "Client certificate, if the server requires one"},
 	{"--tlskey", "<file>", "Key of that certificate"},
 }
 
-// askFlags say how to reach a monitoring port.
-type askFlags struct{ ca, cert, key string }
+// tlsFlags name the certificate files for a connection to a server.
+type tlsFlags struct{ ca, cert, key string }
 
-func (f *askFlags) add(set *flag.FlagSet) {
+func (f *tlsFlags) add(set *flag.FlagSet) {
 	set.StringVar(&f.ca, "tlscacert", "", "")
 	set.StringVar(&f.cert, "tlscert", "", "")
 	set.StringVar(&f.key, "tlskey", "", "")
 }
 
-// port returns the port whose address is the only argument, or the usual one.
-func (f *askFlags) port(set *flag.FlagSet) (*remote.Monitor, error) {
+// monitor returns the monitoring port whose address is the only argument, or else the default one.
+func (f *tlsFlags) monitor(set *flag.FlagSet) (*remote.Monitor, error) {
 	if set.NArg() > 1 {
 		return nil, fmt.Errorf("unexpected word %q after the address", set.Arg(1))
 	}

@@ -26,7 +26,7 @@ same command again. The old side keeps its messages.
 		{"--replicas", "<number>", "Replicas of the new streams (default: as many as before; 1 if the new\nserver is not in a cluster)"},
 		{"--from-creds", "<file>", "Credentials for the old side"},
 		{"--to-creds", "<file>", "Credentials for the new side"},
-	}, askHelp...)}},
+	}, tlsHelp...)}},
 	json: []flagHelp{
 		{"streams[].name", "", "Name of a stream"},
 		{"streams[].state", "", "to move, interrupted or moved"},
@@ -40,7 +40,7 @@ same command again. The old side keeps its messages.
 // runMigrate moves streams from one server or cluster to another.
 func runMigrate(args []string, stdin, stdout, stderr *os.File) error {
 	f, set := new(migrate.Command), newFlags()
-	o, to := &f.Options, askFlags{}
+	o, to := &f.Options, tlsFlags{}
 	o.From.Name, o.To.Name = "dunlin migrate", "dunlin migrate"
 	set.StringVar(&o.From.URLs, "from", "", "")
 	set.StringVar(&o.To.URLs, "to", "", "")

@@ -20,7 +20,7 @@ server, by default ` + remote.DefaultMonitor + `. Without a terminal it prints o
 		{"-n", "<number>", "How many connections to show (default: 20)"},
 		{"--every", "<duration>", "How often to update (default: 2s)"},
 		{"--json", "", "Print the figures once, as JSON"},
-	}, askHelp...)}},
+	}, tlsHelp...)}},
 	json: []flagHelp{
 		{"time", "", "When the servers were asked"},
 		{"silent", "", "Names of known servers that did not answer"},
@@ -58,7 +58,7 @@ server, by default ` + remote.DefaultMonitor + `. Without a terminal it prints o
 func runTop(args []string, _, stdout, _ *os.File) error {
 	set := newFlags()
 	var o top.Options
-	var to askFlags
+	var to tlsFlags
 	set.StringVar(&o.Sort, "sort", "bytes", "")
 	set.IntVar(&o.Limit, "n", 20, "")
 	set.DurationVar(&o.Every, "every", 2*time.Second, "")
@@ -70,11 +70,11 @@ func runTop(args []string, _, stdout, _ *os.File) error {
 	if err := o.Check(); err != nil {
 		return err
 	}
-	port, err := to.port(set)
+	monitor, err := to.monitor(set)
 	if err != nil {
 		return err
 	}
 	ctx, stop := interruptContext()
 	defer stop()
-	return top.Run(ctx, port, &o, stdout)
+	return top.Run(ctx, monitor, &o, stdout)
 }

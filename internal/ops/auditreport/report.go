@@ -17,22 +17,22 @@ import (
 const placesMax = 10 // per finding, in text
 
 // Run prints the findings of an audit. It returns an error if one of them needs action.
-func Run(ctx context.Context, port *remote.Monitor, asJSON bool, stdout *os.File) (err error) {
+func Run(ctx context.Context, monitor *remote.Monitor, asJSON bool, stdout *os.File) (err error) {
 	report := new(dashboard.Report)
-	if err := port.Get(ctx, "audit", "auditz", nil, report); err != nil {
+	if err := monitor.Get(ctx, "audit", "auditz", nil, report); err != nil {
 		return err
 	}
 	if asJSON {
 		err = output.WriteJSON(stdout, report)
 	} else {
-		_, err = io.WriteString(stdout, auditText(report, output.InkFor(stdout)))
+		_, err = io.WriteString(stdout, formatReport(report, output.InkFor(stdout)))
 	}
-	return cmp.Or(err, auditFailed(report.Findings))
+	return cmp.Or(err, findingsError(report.Findings))
 }
 
 var severityColours = map[audit.Severity]string{audit.Critical: "1;31", audit.Warning: "1;33", audit.Note: "1;36"}
 
-func auditText(r *dashboard.Report, i output.Ink) string {
+func formatReport(r *dashboard.Report, i output.Ink) string {
 	var b strings.Builder
 	for _, f := range r.Findings {
 		fmt.Fprintf(&b, "%s  %s\n", i.Paint(severityColours[f.Severity], fmt.Sprintf("%-8s", output.Printable(string(f.Severity)))), i.Heading(output.Printable(f.Finding)))
@@ -53,8 +53,8 @@ func auditText(r *dashboard.Report, i output.Ink) string {
 	return b.String()
 }
 
-// auditFailed returns an error if a finding needs action.
-func auditFailed(found []audit.Finding) error {
+// findingsError returns an error if a finding needs action.
+func findingsError(found []audit.Finding) error {
 	critical, warnings := 0, 0
 	for _, f := range found {
 		switch f.Severity {

@@ -15,17 +15,17 @@ func TestAuditText(t *testing.T) {
 	for range placesMax + 4 {
 		f.Places = append(f.Places, "ORDERS")
 	}
-	text := auditText(&dashboard.Report{Servers: []string{"a", "b"}, Checks: 2, Findings: []audit.Finding{f}}, output.Ink{})
+	text := formatReport(&dashboard.Report{Servers: []string{"a", "b"}, Checks: 2, Findings: []audit.Finding{f}}, output.Ink{})
 	for _, want := range []string{"warning   Streams\n          - a?[2Jb\n", "... and 5 more", "          Why.\n          What to do: How.\n", "2 checks of 2 servers: 1 found something.\n"} {
 		if !strings.Contains(text, want) {
 			t.Errorf("no %q in\n%s", want, text)
 		}
 	}
-	if err := auditFailed([]audit.Finding{f}); err == nil || err.Error() != "the audit has 0 critical findings and 1 warning" {
+	if err := findingsError([]audit.Finding{f}); err == nil || err.Error() != "the audit has 0 critical findings and 1 warning" {
 		t.Error(err)
 	}
 	f.Severity = audit.Note
-	if err := auditFailed([]audit.Finding{f}); err != nil {
+	if err := findingsError([]audit.Finding{f}); err != nil {
 		t.Errorf("a note is an error: %v", err)
 	}
 }

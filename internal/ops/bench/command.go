@@ -23,24 +23,24 @@ type Command struct {
 }
 
 // Run plays the scenarios and prints the results. When ctx is done, it prints the results so far.
-func (f *Command) Run(ctx context.Context, stdout, stderr *os.File) (err error) {
-	if len(f.Scenarios) == 0 {
-		if err := f.all(ctx, stderr); err != nil {
+func (c *Command) Run(ctx context.Context, stdout, stderr *os.File) (err error) {
+	if len(c.Scenarios) == 0 {
+		if err := c.selectScenarios(ctx, stderr); err != nil {
 			return err
 		}
 	}
 	bar := output.NewProgressBar(stderr)
-	f.Bench.Progress = func(scenario string, done, rate float64) {
+	c.Bench.Progress = func(scenario string, done, rate float64) {
 		bar.Show(uint64(done*1000), 1000, fmt.Sprintf("%s: %s messages/s", scenario, figure.Short(rate)))
 	}
-	table := &benchTable{to: stdout, ink: output.InkFor(stdout), servers: f.Bench.Servers, narrow: narrow(stdout)}
+	table := &resultTable{to: stdout, ink: output.InkFor(stdout), servers: c.Bench.Servers, narrow: isNarrow(stdout)}
 	var results []*Result
-	for _, s := range f.Scenarios {
+	for _, s := range c.Scenarios {
 		if ctx.Err() != nil {
 			break
 		}
 		var r *Result
-		r, err = f.Bench.Play(ctx, s)
+		r, err = c.Bench.Play(ctx, s)
 		bar.Clear()
 		if err != nil {
 			break
@@ -49,37 +49,37 @@ func (f *Command) Run(ctx context.Context, stdout, stderr *os.File) (err error) 
 			continue
 		}
 		results = append(results, r)
-		if !f.JSON {
-			table.row(r)
+		if !c.JSON {
+			table.printRow(r)
 		}
 	}
-	if !f.JSON && len(results) == 1 {
-		table.histogram(results[0])
+	if !c.JSON && len(results) == 1 {
+		table.printHistogram(results[0])
 	}
-	if f.JSON && len(results) > 0 {
-		err = errors.Join(err, output.WriteJSON(stdout, f.Bench.Report(results)))
+	if c.JSON && len(results) > 0 {
+		err = errors.Join(err, output.WriteJSON(stdout, c.Bench.Report(results)))
 	}
-	if f.PlotFile != "" && len(results) > 0 {
-		err = errors.Join(err, os.WriteFile(f.PlotFile, []byte(f.Bench.Plot(results)), 0o644))
+	if c.PlotFile != "" && len(results) > 0 {
+		err = errors.Join(err, os.WriteFile(c.PlotFile, []byte(c.Bench.Plot(results)), 0o644))
 	}
 	return err
 }
 
-// narrow reports whether a terminal has no room for whole tables.
-func narrow(f *os.File) bool {
+// isNarrow reports whether a terminal has no room for whole tables.
+func isNarrow(f *os.File) bool {
 	columns, _ := logging.Size(f)
 	return columns > 0 && columns < 72
 }
 
-// all chooses every scenario that the servers can play.
-func (f *Command) all(ctx context.Context, stderr io.Writer) error {
-	obstacle, err := f.Bench.HasStreams(ctx)
+// selectScenarios chooses every scenario that the servers can play.
+func (c *Command) selectScenarios(ctx context.Context, stderr io.Writer) error {
+	obstacle, err := c.Bench.HasStreams(ctx)
 	if err != nil {
 		return err
 	}
 	for i := range Scenarios {
 		if s := &Scenarios[i]; obstacle == "" || !s.Streams {
-			f.Scenarios = append(f.Scenarios, s)
+			c.Scenarios = append(c.Scenarios, s)
 		}
 	}
 	if obstacle != "" && ctx.Err() == nil {
@@ -88,8 +88,8 @@ func (f *Command) all(ctx context.Context, stderr io.Writer) error {
 	return nil
 }
 
-// benchTable prints results as they arrive.
-type benchTable struct {
+// resultTable prints results as they arrive.
+type resultTable struct {
 	to      io.Writer
 	ink     output.Ink
 	servers []Server
@@ -97,7 +97,7 @@ type benchTable struct {
 	rows    int
 }
 
-func (t *benchTable) line(label string, cells ...string) string {
+func (t *resultTable) formatRow(label string, cells ...string) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%-12s", label)
 	for n, cell := range cells {
@@ -108,12 +108,12 @@ func (t *benchTable) line(label string, cells ...string) string {
 	return b.String()
 }
 
-func (t *benchTable) row(r *Result) {
+func (t *resultTable) printRow(r *Result) {
 	if t.rows++; t.rows == 1 {
 		if len(t.servers) > 1 {
 			fmt.Fprintf(t.to, "A is %s, B is %s\n\n", output.Printable(t.servers[0].Address()), output.Printable(t.servers[1].Address()))
 		}
-		fmt.Fprintln(t.to, t.ink.Heading(t.line("SCENARIO", "MSGS/s", "BYTES/s", "P50", "P90", "P99", "P99.9", "MAX")))
+		fmt.Fprintln(t.to, t.ink.Heading(t.formatRow("SCENARIO", "MSGS/s", "BYTES/s", "P50", "P90", "P99", "P99.9", "MAX")))
 	}
 	label := r.Scenario
 	for n, f := range r.Servers {
@@ -131,16 +131,16 @@ func (t *benchTable) row(r *Result) {
 				cells = append(cells, figure.Duration(f.Latency.Percentile(p)))
 			}
 		}
-		fmt.Fprintln(t.to, t.line(label, cells...))
+		fmt.Fprintln(t.to, t.formatRow(label, cells...))
 		label = ""
 	}
 	if r.Ratio > 0 {
-		fmt.Fprintln(t.to, t.ink.Value(t.line("       A / B", fmt.Sprintf("%.2fx", r.Ratio))))
+		fmt.Fprintln(t.to, t.ink.Value(t.formatRow("       A / B", fmt.Sprintf("%.2fx", r.Ratio))))
 	}
 }
 
-// histogram draws the latencies of a result.
-func (t *benchTable) histogram(r *Result) {
+// printHistogram draws the latencies of a result.
+func (t *resultTable) printHistogram(r *Result) {
 	for n, f := range r.Servers {
 		if f.Latency == nil {
 			continue

@@ -29,8 +29,8 @@ func dial(address, name string) (*client, error) {
 	return &client{Conn: conn}, nil
 }
 
-// count counts the messages to a subject, except replies that say that a message was not stored.
-func (c *client) count(subject string) error {
+// countMessages counts the messages to a subject, except replies that say that a message was not stored.
+func (c *client) countMessages(subject string) error {
 	_, err := c.Subscribe(subject, func(m *nats.Msg) {
 		if len(m.Data) > 0 && !bytes.HasPrefix(m.Data, []byte(`{"error"`)) {
 			c.received.Add(1)
@@ -39,8 +39,8 @@ func (c *client) count(subject string) error {
 	return err
 }
 
-// send publishes n messages.
-func (c *client) send(subject, reply string, n int) error {
+// publishMany publishes n messages.
+func (c *client) publishMany(subject, reply string, n int) error {
 	for range n {
 		if err := c.Send(subject, reply, payload); err != nil {
 			return err

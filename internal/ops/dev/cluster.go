@@ -20,16 +20,16 @@ import (
 	"dunlin/internal/ops/output"
 )
 
-// devCluster is the nodes of a cluster. They run in this process or, if the user can manage them, each in its own.
-type devCluster struct {
-	flags  *Options
-	ink    output.Ink
-	screen *Screen
-	choose func(host string, want Ports) (Ports, error)
-	least  slog.LevelVar // the lowest level that is shown
-	ports  []Ports
-	nodes  []Server
-	launch func(node int) (Server, error) // starts a node, by default in this process
+// cluster holds the nodes of dunlin dev. They run in this process or, if the user can manage them, each in its own.
+type cluster struct {
+	opts        *Options
+	ink         output.Ink
+	screen      *Screen
+	choosePorts func(host string, want Ports) (Ports, error)
+	logLevel    slog.LevelVar // the lowest level that is shown
+	ports       []Ports
+	nodes       []Server
+	launch      func(node int) (Server, error) // starts a node, by default in this process
 }
 
 // Server is a running node.
@@ -39,19 +39,19 @@ type Server interface {
 	Shutdown()
 }
 
-func newDevCluster(f *Options, i output.Ink, screen *Screen) *devCluster {
-	c := &devCluster{flags: f, ink: i, screen: screen, choose: Choose}
-	c.launch = c.run
-	c.least.Set(slog.LevelWarn)
-	if f.Logs || f.Debug || f.Trace {
-		c.least.Set(loglevel.Trace)
+func newCluster(opts *Options, i output.Ink, screen *Screen) *cluster {
+	c := &cluster{opts: opts, ink: i, screen: screen, choosePorts: Choose}
+	c.launch = c.startInProcess
+	c.logLevel.Set(slog.LevelWarn)
+	if opts.Logs || opts.Debug || opts.Trace {
+		c.logLevel.Set(loglevel.Trace)
 	}
 	return c
 }
 
-func (c *devCluster) start() error {
-	for i := range c.flags.Clusters * c.flags.Nodes {
-		want := c.wanted(i)
+func (c *cluster) start() error {
+	for i := range c.opts.Clusters * c.opts.Nodes {
+		want := c.preferredPorts(i)
 		err := c.startNode(i, want)
 		var taken *net.OpError
 		for tries := 1; tries < 5 && errors.As(err, &taken) && taken.Op == "listen"; tries++ {
@@ -65,19 +65,19 @@ func (c *devCluster) start() error {
 	return nil
 }
 
-// wanted returns the ports that a node should have, if they are free. 0 means any port.
-func (c *devCluster) wanted(i int) Ports {
-	if c.flags.Port <= 0 {
+// preferredPorts returns the ports that a node should have, if they are free. 0 means any port.
+func (c *cluster) preferredPorts(i int) Ports {
+	if c.opts.Port <= 0 {
 		return Ports{}
 	}
 	return Ports{
-		Client: c.flags.Port + i, Cluster: FirstCluster + i, Monitor: FirstMonitor + i, Gateway: FirstGateway + i,
+		Client: c.opts.Port + i, Cluster: FirstCluster + i, Monitor: FirstMonitor + i, Gateway: FirstGateway + i,
 		MQTT: FirstMQTT + i, WebSocket: FirstWebSocket + i,
 	}
 }
 
-func (c *devCluster) startNode(i int, want Ports) error {
-	ports, err := c.choose(c.flags.Host, want)
+func (c *cluster) startNode(i int, want Ports) error {
+	ports, err := c.choosePorts(c.opts.Host, want)
 	if err != nil {
 		return err
 	}
@@ -91,101 +91,101 @@ func (c *devCluster) startNode(i int, want Ports) error {
 	return nil
 }
 
-// run starts a node in this process.
-func (c *devCluster) run(i int) (Server, error) {
-	return c.flags.StartServer(c.options(i), logging.To(c.screen, logging.Prefixed{
-		Prefix: c.paint(i, c.name(i)+" |") + " ", Colour: c.ink.On, Debug: c.flags.Debug, Trace: c.flags.Trace,
-		Least: &c.least,
+// startInProcess starts a node in this process.
+func (c *cluster) startInProcess(i int) (Server, error) {
+	return c.opts.StartServer(c.serverOptions(i), logging.To(c.screen, logging.Prefixed{
+		Prefix: c.paintNode(i, c.name(i)+" |") + " ", Colour: c.ink.On, Debug: c.opts.Debug, Trace: c.opts.Trace,
+		Least: &c.logLevel,
 	}))
 }
 
-// name has the same length for all nodes, so that their log lines are aligned.
-func (c *devCluster) name(i int) string {
-	if c.flags.Leaf {
+// name returns the name of node i. All names have the same length, so that log lines are aligned.
+func (c *cluster) name(i int) string {
+	if c.opts.Leaf {
 		return [...]string{"core", "edge"}[i]
 	}
 	letter := "n"
-	if c.flags.Clusters > 1 {
-		letter, i = c.cluster(i), i%c.flags.Nodes
+	if c.opts.Clusters > 1 {
+		letter, i = c.clusterName(i), i%c.opts.Nodes
 	}
-	return fmt.Sprintf("%s%0*d", letter, len(strconv.Itoa(c.flags.Nodes)), i+1)
+	return fmt.Sprintf("%s%0*d", letter, len(strconv.Itoa(c.opts.Nodes)), i+1)
 }
 
-// cluster is the name of the cluster that node i belongs to, if there are several.
-func (c *devCluster) cluster(i int) string { return string(rune('a' + i/c.flags.Nodes)) }
+// clusterName is the name of the cluster that node i belongs to, if there are several.
+func (c *cluster) clusterName(i int) string { return string(rune('a' + i/c.opts.Nodes)) }
 
-// devColours are the colours of the nodes. The levels use others.
-var devColours = []string{"36", "35", "34", "33", "32", "96", "95", "94"}
+// nodeColours are the colours of the nodes. Log levels have other colours.
+var nodeColours = []string{"36", "35", "34", "33", "32", "96", "95", "94"}
 
-func (c *devCluster) paint(i int, s string) string {
-	return c.ink.Paint(devColours[i%len(devColours)], s)
+func (c *cluster) paintNode(i int, s string) string {
+	return c.ink.Paint(nodeColours[i%len(nodeColours)], s)
 }
 
-// options configures one node. Each node dials only those that started before it: dialling one that has not started yet
-// would fill the log with failed attempts.
-func (c *devCluster) options(i int) *config.Options {
+// serverOptions configures one node. Each node dials only those that started before it: dialling one that has not
+// started yet would fill the log with failed attempts.
+func (c *cluster) serverOptions(i int) *config.Options {
 	o, ports := config.New(), c.ports[i]
 	o.ServerName = c.name(i)
-	o.Host, o.Port, o.HTTPPort = c.flags.Host, ports.Client, ports.Monitor
-	o.WebSocket = config.WebSocket{Host: c.flags.Host, Port: ports.WebSocket, NoTLS: true}
+	o.Host, o.Port, o.HTTPPort = c.opts.Host, ports.Client, ports.Monitor
+	o.WebSocket = config.WebSocket{Host: c.opts.Host, Port: ports.WebSocket, NoTLS: true}
 	o.AnonymousDashboard = true
-	o.Debug, o.Trace = c.flags.Debug, c.flags.Trace
+	o.Debug, o.Trace = c.opts.Debug, c.opts.Trace
 	o.ReconnectErrorReports = 60 // a node that was stopped on purpose should not fill the screen
-	if c.private() {
+	if c.isLocalOnly() {
 		o.Accounts = []*config.Account{{Name: config.DefaultSystemAccount}}
-		o.Auth.Users = []*authn.User{{Name: admin, Password: adminHashed, Account: config.DefaultSystemAccount}}
+		o.Auth.Users = []*authn.User{{Name: adminUser, Password: adminPasswordHash, Account: config.DefaultSystemAccount}}
 	}
-	if o.JetStream, o.StoreDir = c.flags.Store != "", c.flags.Store; o.JetStream && c.flags.Nodes > 1 {
+	if o.JetStream, o.StoreDir = c.opts.Store != "", c.opts.Store; o.JetStream && c.opts.Nodes > 1 {
 		o.StoreDir = filepath.Join(o.StoreDir, o.ServerName)
 	}
 	if o.JetStream {
-		o.MQTT = config.MQTT{Host: c.flags.Host, Port: ports.MQTT}
+		o.MQTT = config.MQTT{Host: c.opts.Host, Port: ports.MQTT}
 	}
-	if c.flags.Leaf {
+	if c.opts.Leaf {
 		if i == 0 {
-			o.LeafNodes.Host, o.LeafNodes.Port = c.flags.Host, ports.Gateway
+			o.LeafNodes.Host, o.LeafNodes.Port = c.opts.Host, ports.Gateway
 		} else {
 			o.LeafNodes.Remotes = []*config.RemoteLeaf{{URLs: []*url.URL{{Scheme: "nats-leaf", Host: c.address(c.ports[0].Gateway)}}}}
 		}
 		return o
 	}
 	name := "dev"
-	if c.flags.Clusters > 1 {
-		name = c.cluster(i)
-		o.Gateway = config.Gateway{Name: name, Host: c.flags.Host, Port: ports.Gateway}
+	if c.opts.Clusters > 1 {
+		name = c.clusterName(i)
+		o.Gateway = config.Gateway{Name: name, Host: c.opts.Host, Port: ports.Gateway}
 	}
-	if c.flags.Nodes > 1 {
-		o.Cluster.Name, o.Cluster.Host, o.Cluster.Port = name, c.flags.Host, ports.Cluster
+	if c.opts.Nodes > 1 {
+		o.Cluster.Name, o.Cluster.Host, o.Cluster.Port = name, c.opts.Host, ports.Cluster
 	}
 	for other, p := range c.ports {
 		switch {
 		case other == i:
-		case c.flags.Clusters == 1 || other/c.flags.Nodes == i/c.flags.Nodes:
+		case c.opts.Clusters == 1 || other/c.opts.Nodes == i/c.opts.Nodes:
 			o.Cluster.Routes = append(o.Cluster.Routes, &url.URL{Scheme: "nats", Host: c.address(p.Cluster)})
-		case other%c.flags.Nodes == 0: // one server is enough to find its cluster
+		case other%c.opts.Nodes == 0: // one server is enough to find its cluster
 			o.Gateway.Remotes = append(o.Gateway.Remotes, &config.RemoteGateway{
-				Name: c.cluster(other), URLs: []*url.URL{{Scheme: "nats", Host: c.address(p.Gateway)}},
+				Name: c.clusterName(other), URLs: []*url.URL{{Scheme: "nats", Host: c.address(p.Gateway)}},
 			})
 		}
 	}
 	return o
 }
 
-// The user who may manage the nodes, if they are private.
+// The user of the system account, who exists only if no other machine can reach the nodes.
 const (
-	admin       = "admin"
-	adminHashed = "$2a$04$HAJAj9Q7MnYVGBtZVBDtH.yEN53G1giSwy3e642QgblD7DUaj4.lG"
+	adminUser         = "admin"
+	adminPasswordHash = "$2a$04$HAJAj9Q7MnYVGBtZVBDtH.yEN53G1giSwy3e642QgblD7DUaj4.lG"
 )
 
-// private reports whether only programs on this machine can reach the nodes.
-func (c *devCluster) private() bool {
-	ip := net.ParseIP(c.flags.Host)
-	return c.flags.Host == "localhost" || ip != nil && ip.IsLoopback()
+// isLocalOnly reports whether only programs on this machine can reach the nodes.
+func (c *cluster) isLocalOnly() bool {
+	ip := net.ParseIP(c.opts.Host)
+	return c.opts.Host == "localhost" || ip != nil && ip.IsLoopback()
 }
 
-// address is where this machine can reach a port of the nodes.
-func (c *devCluster) address(port int) string {
-	host := c.flags.Host
+// address returns the host:port at which this machine reaches a port of a node.
+func (c *cluster) address(port int) string {
+	host := c.opts.Host
 	if ip := net.ParseIP(host); host == "" || ip != nil && ip.IsUnspecified() {
 		host = "127.0.0.1"
 	}
@@ -194,12 +194,12 @@ func (c *devCluster) address(port int) string {
 
 // Report is the JSON for a running cluster.
 type Report struct {
-	Store string    `json:"store,omitempty"`
-	Nodes []devURLs `json:"nodes"`
+	Store string     `json:"store,omitempty"`
+	Nodes []nodeURLs `json:"nodes"`
 }
 
-// devURLs are the addresses of a node.
-type devURLs struct {
+// nodeURLs are the addresses of a node.
+type nodeURLs struct {
 	Name       string `json:"name"`
 	Clients    string `json:"clients"`
 	Servers    string `json:"servers,omitempty"`
@@ -208,17 +208,17 @@ type devURLs struct {
 	Browsers   string `json:"browsers"`
 }
 
-func (c *devCluster) report() *Report {
-	r := &Report{Store: c.flags.Store}
+func (c *cluster) report() *Report {
+	r := &Report{Store: c.opts.Store}
 	for i, p := range c.ports {
-		u := devURLs{Name: c.name(i), Clients: c.nodes[i].ClientURL(), Monitoring: "http://" + c.address(p.Monitor), Browsers: c.nodes[i].WebSocketURL()}
+		u := nodeURLs{Name: c.name(i), Clients: c.nodes[i].ClientURL(), Monitoring: "http://" + c.address(p.Monitor), Browsers: c.nodes[i].WebSocketURL()}
 		switch {
-		case c.flags.Leaf && i == 0:
+		case c.opts.Leaf && i == 0:
 			u.Servers = "nats-leaf://" + c.address(p.Gateway)
-		case !c.flags.Leaf && c.flags.Nodes > 1:
+		case !c.opts.Leaf && c.opts.Nodes > 1:
 			u.Servers = "nats://" + c.address(p.Cluster)
 		}
-		if c.flags.Store != "" {
+		if c.opts.Store != "" {
 			u.Devices = "mqtt://" + c.address(p.MQTT)
 		}
 		r.Nodes = append(r.Nodes, u)
@@ -226,76 +226,76 @@ func (c *devCluster) report() *Report {
 	return r
 }
 
-// table lays out a heading and one row per node. A column named "state" is coloured by its content.
-func (c *devCluster) table(rows [][]string) string {
+// formatTable lays out a heading and one row per node. A column named "state" is coloured by its content.
+func (c *cluster) formatTable(rows [][]string) string {
 	return Table(rows, func(row, column int, text string) string {
 		switch {
 		case row == 0:
 			return c.ink.Heading(text)
 		case column == 0:
-			return c.paint(row-1, text)
+			return c.paintNode(row-1, text)
 		case rows[0][column] == "state":
-			return c.ink.Paint(cmp.Or(devStateColours[text], "33"), text)
+			return c.ink.Paint(cmp.Or(stateColours[text], "33"), text)
 		}
 		return text
 	})
 }
 
-// show prints the addresses of the nodes, and starts the demo if the user asked for it.
-func (c *devCluster) show(demo *task.Group) error {
+// printAddresses prints the addresses of the nodes, and starts the demo if the user asked for it.
+func (c *cluster) printAddresses(demo *task.Group) error {
 	rows := [][]string{{"node", "clients", "other servers", "monitoring", "devices", "browsers"}}
 	for _, u := range c.report().Nodes {
 		rows = append(rows, []string{u.Name, u.Clients, cmp.Or(u.Servers, "-"), u.Monitoring, cmp.Or(u.Devices, "-"), u.Browsers})
 	}
-	table := c.table(rows)
+	table := c.formatTable(rows)
 	more := "Ctrl-C stops them all; --demo shows traffic, --logs what the servers log."
-	if c.flags.Demo {
+	if c.opts.Demo {
 		more = "Ctrl-C stops them all; --logs shows what the servers log."
 	}
-	if c.flags.Store != "" {
-		more = "Streams are stored in " + c.ink.Value(c.flags.Store) + "\n" + more
+	if c.opts.Store != "" {
+		more = "Streams are stored in " + c.ink.Value(c.opts.Store) + "\n" + more
 	}
-	if !c.flags.Demo {
+	if !c.opts.Demo {
 		steps := FirstSteps(c.nodes[0].ClientURL(), c.ink)
-		if c.flags.Store != "" {
+		if c.opts.Store != "" {
 			steps += "\n" + c.streamSteps()
 		}
 		more = steps + "\n" + more
 	}
-	if c.private() && !c.flags.Demo {
-		more = fmt.Sprintf("All servers at a glance, and many other commands for operators:\n\n    %s\n\n%s", c.ink.Flag("nats -s "+c.nodes[0].ClientURL()+" --user "+admin+" --password "+admin+" server list"), more)
+	if c.isLocalOnly() && !c.opts.Demo {
+		more = fmt.Sprintf("All servers at a glance, and many other commands for operators:\n\n    %s\n\n%s", c.ink.Flag("nats -s "+c.nodes[0].ClientURL()+" --user "+adminUser+" --password "+adminUser+" server list"), more)
 	}
-	more = c.elsewhere() + fmt.Sprintf("Dashboard: %s\n\n", c.ink.Value("http://"+c.address(c.ports[0].Monitor)+"/ui/")) + more
-	if _, err := fmt.Fprintf(c.screen, "\n%s\n%s\n\n", table, more); err != nil || !c.flags.Demo {
+	more = c.portNotes() + fmt.Sprintf("Dashboard: %s\n\n", c.ink.Value("http://"+c.address(c.ports[0].Monitor)+"/ui/")) + more
+	if _, err := fmt.Fprintf(c.screen, "\n%s\n%s\n\n", table, more); err != nil || !c.opts.Demo {
 		return err
 	}
 	return c.startDemo(demo, nil)
 }
 
-// startDemo connects clients to all nodes except those that are off.
-func (c *devCluster) startDemo(demo *task.Group, off func(node int) bool) error {
+// startDemo connects clients to all nodes except those for which off returns true.
+func (c *cluster) startDemo(demo *task.Group, off func(node int) bool) error {
 	var targets []Target
 	for i, p := range c.ports {
 		if off == nil || !off(i) {
 			targets = append(targets, Target{Name: c.name(i), Address: c.address(p.Client)})
 		}
 	}
-	return StartDemo(demo, c.screen, targets, c.flags.Rate, c.replicas())
+	return StartDemo(demo, c.screen, targets, c.opts.Rate, c.replicas())
 }
 
-// replicas is the usual number of replicas for a stream on this many nodes, 0 without streams.
-func (c *devCluster) replicas() int {
+// replicas returns the usual number of replicas for a stream on this many nodes, 0 without streams.
+func (c *cluster) replicas() int {
 	switch {
-	case c.flags.Store == "":
+	case c.opts.Store == "":
 		return 0
-	case c.flags.Nodes < 3: // with two, neither could fail
+	case c.opts.Nodes < 3: // with two, neither could fail
 		return 1
 	}
 	return 3
 }
 
 // streamSteps returns commands that create a stream and store a message.
-func (c *devCluster) streamSteps() string {
+func (c *cluster) streamSteps() string {
 	title, replicas := "A stream, with the nats command:", ""
 	if c.replicas() == 3 {
 		title, replicas = "A stream that three nodes keep, with the nats command:", " --replicas 3"
@@ -305,12 +305,12 @@ func (c *devCluster) streamSteps() string {
 		c.ink.Flag(nats+" publish --jetstream news.today hello"))
 }
 
-// elsewhere names the client ports that other programs use, and their replacements. Without this, a user could connect
+// portNotes names the client ports that other programs use, and their replacements. Without this, a user could connect
 // to the usual port and reach another server.
-func (c *devCluster) elsewhere() string {
+func (c *cluster) portNotes() string {
 	var b strings.Builder
 	for i, p := range c.ports {
-		if want := c.flags.Port + i; c.flags.Port > 0 && p.Client != want {
+		if want := c.opts.Port + i; c.opts.Port > 0 && p.Client != want {
 			fmt.Fprintf(&b, "%s another program uses port %d; %s has port %d instead.\n", c.ink.Heading("Note:"), want, c.name(i), p.Client)
 		}
 	}
@@ -322,9 +322,9 @@ func (c *devCluster) elsewhere() string {
 
 // shutdown stops all nodes at the same time. If they stopped one by one, the rest would try to reconnect to those that
 // have gone.
-func (c *devCluster) shutdown() {
-	if c.least.Level() == slog.LevelWarn {
-		c.least.Set(loglevel.Fatal) // while all servers stop, they are bound to lose each other
+func (c *cluster) shutdown() {
+	if c.logLevel.Level() == slog.LevelWarn {
+		c.logLevel.Set(loglevel.Fatal) // warnings about lost peers are expected now
 	}
 	group := task.NewGroup("shutdown")
 	for _, node := range c.nodes {

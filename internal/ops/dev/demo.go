@@ -81,7 +81,7 @@ func (n *demoNode) connect() (err error) {
 	if n.subscriber, err = dial(n.Address, "demo subscriber on "+n.Name); err != nil {
 		return err
 	}
-	if err := n.subscriber.count("demo.>"); err != nil {
+	if err := n.subscriber.countMessages("demo.>"); err != nil {
 		return err
 	}
 	n.publisher, err = dial(n.Address, "demo publisher on "+n.Name)
@@ -116,7 +116,7 @@ func (d *Demo) ended(ctx context.Context, part string, n *demoNode, err error) {
 func (d *Demo) publish(ctx context.Context, n *demoNode) error {
 	send := func(count int) error {
 		n.sent.Add(uint64(count))
-		return n.publisher.send("demo."+n.Name, "", count)
+		return n.publisher.publishMany("demo."+n.Name, "", count)
 	}
 	if d.rate <= 0 {
 		for ctx.Err() == nil {

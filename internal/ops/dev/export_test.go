@@ -9,8 +9,8 @@ import (
 
 // StartChoosing starts the nodes on the ports that choose returns, and returns how many are running.
 func StartChoosing(t *testing.T, o *Options, choose func(host string, want Ports) (Ports, error)) (int, error) {
-	c := newDevCluster(o, output.Ink{}, NewScreen(io.Discard, false))
-	c.choose = choose
+	c := newCluster(o, output.Ink{}, NewScreen(io.Discard, false))
+	c.choosePorts = choose
 	t.Cleanup(c.shutdown)
 	err := c.start()
 	return len(c.nodes), err

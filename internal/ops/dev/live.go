@@ -24,52 +24,52 @@ import (
 )
 
 const (
-	devLook  = time.Second // between two updates of the table
-	linesMax = 100         // typed ahead while a command runs
+	pollInterval = time.Second // how often the table is updated
+	linesMax     = 100         // lines that may be typed ahead while a command runs
 )
 
-// devLive is a cluster that shows its nodes in a table and accepts commands while it runs.
-type devLive struct {
-	*devCluster
+// liveCluster is a cluster that shows its nodes in a table and accepts commands while it runs.
+type liveCluster struct {
+	*cluster
 	stdout *os.File
 	mu     sync.Mutex
-	rows   []devRow // one for each node
+	rows   []nodeRow // one for each node
 }
 
-// devRow is what the table shows about a node.
-type devRow struct {
+// nodeRow is what the table shows about a node.
+type nodeRow struct {
 	name, address, state string
 	monitor              *remote.Monitor
-	counts               sysapi.Varz // the latest; empty before the first answer
-	led                  int
+	varz                 sysapi.Varz // the latest response; empty before the first one
+	streamsLed           int
 	in, out              float64 // messages per second
 	silent               bool
 }
 
 const (
-	devRuns   = "running"
-	devFrozen = "frozen"
-	devOff    = "stopped"
+	stateRunning = "running"
+	stateFrozen  = "frozen"
+	stateStopped = "stopped"
 )
 
-// devActions are the commands for one node. Their first letters are enough.
-var devActions = []struct {
+// actions are the commands for one node. A prefix of the name is enough.
+var actions = []struct {
 	name, text string
-	run        func(l *devLive, i int) error
+	run        func(l *liveCluster, i int) error
 }{
-	{"stop", "stop a server", (*devLive).stop},
-	{"freeze", "make a server hang: it keeps its connections, but does nothing", (*devLive).freeze},
-	{"continue", "let a frozen server continue", (*devLive).thaw},
-	{"restart", "stop a server if it is running, then start it", (*devLive).restart},
+	{"stop", "stop a server", (*liveCluster).stopNode},
+	{"freeze", "make a server hang: it keeps its connections, but does nothing", (*liveCluster).freezeNode},
+	{"continue", "let a frozen server continue", (*liveCluster).thawNode},
+	{"restart", "stop a server if it is running, then start it", (*liveCluster).restartNode},
 	{"add", "add a server to the cluster", nil},
 	{"quit", "stop all servers, like Ctrl-C", nil},
 }
 
-// runDevLive runs the cluster of dunlin dev, with each node in its own process, until the user ends it. stop cancels
+// runLive runs the cluster of dunlin dev, with each node in its own process, until the user ends it. stop cancels
 // ctx and makes the next Ctrl-C end the program at once.
-func runDevLive(ctx context.Context, stop func(), f *Options, stdin, stdout *os.File) error {
-	c := newDevCluster(f, output.InkFor(stdout), NewScreen(stdout, true))
-	l := &devLive{devCluster: c, stdout: stdout}
+func runLive(ctx context.Context, stop func(), opts *Options, stdin, stdout *os.File) error {
+	c := newCluster(opts, output.InkFor(stdout), NewScreen(stdout, true))
+	l := &liveCluster{cluster: c, stdout: stdout}
 	c.launch = func(node int) (Server, error) { return c.startProcess(node) }
 	defer c.shutdown()
 	defer stop()
@@ -78,11 +78,11 @@ func runDevLive(ctx context.Context, stop func(), f *Options, stdin, stdout *os.
 	}
 	demo := task.NewGroup("demo")
 	defer func() { demo.Close() }()
-	if err := c.show(demo); err != nil {
+	if err := c.printAddresses(demo); err != nil {
 		return err
 	}
 	for i := range c.nodes {
-		l.add(i)
+		l.addRow(i)
 	}
 	before, err := term.MakeRaw(int(stdin.Fd()))
 	if err != nil {
@@ -104,7 +104,7 @@ func runDevLive(ctx context.Context, stop func(), f *Options, stdin, stdout *os.
 	if err := c.screen.Prompt(typed); err != nil {
 		return err
 	}
-	table.Go("table", func(ctx context.Context) { l.watch(ctx, typed) })
+	table.Go("table", func(ctx context.Context) { l.updateTable(ctx, typed) })
 	lines := make(chan string, linesMax)
 	task.NewGroup("stdin").Go("reader", func(context.Context) { // ends with the program: nothing interrupts the read
 		defer stop()
@@ -125,21 +125,21 @@ func runDevLive(ctx context.Context, stop func(), f *Options, stdin, stdout *os.
 		case <-ctx.Done():
 			return nil
 		case line := <-lines:
-			if ctx.Err() != nil || l.obey(line, &demo) {
+			if ctx.Err() != nil || l.runCommand(line, &demo) {
 				return nil
 			}
 		}
 	}
 }
 
-// obey carries out what the user typed, and reports whether that was a request to quit.
-func (l *devLive) obey(line string, demo **task.Group) (quit bool) {
+// runCommand carries out what the user has typed, and reports whether that was a request to quit.
+func (l *liveCluster) runCommand(line string, demo **task.Group) (quit bool) {
 	words := strings.Fields(strings.ToLower(line))
 	if len(words) == 0 {
 		return false
 	}
 	var known strings.Builder
-	for _, a := range devActions {
+	for _, a := range actions {
 		if !strings.HasPrefix(a.name, words[0]) {
 			fmt.Fprintf(&known, "  %-10s%s\n", a.name, a.text)
 			continue
@@ -147,23 +147,23 @@ func (l *devLive) obey(line string, demo **task.Group) (quit bool) {
 		if a.name == "quit" {
 			return true
 		}
-		i := l.find(words[1:])
+		i := l.findNode(words[1:])
 		if i < 0 && a.run != nil {
-			l.report(a.name, fmt.Errorf("name one server, such as %s %s", a.name, l.name(0)))
+			l.showResult(a.name, fmt.Errorf("name one server, such as %s %s", a.name, l.name(0)))
 			return false
 		}
-		renew := l.flags.Demo && a.name != "freeze" && a.name != "continue" // its clients do not reconnect by themselves
-		if renew {
+		restartDemo := l.opts.Demo && a.name != "freeze" && a.name != "continue" // the clients of the demo do not reconnect
+		if restartDemo {
 			(*demo).Close()
 		}
 		if a.run == nil {
-			l.report(a.name, l.grow())
+			l.showResult(a.name, l.addNode())
 		} else {
-			l.report(a.name+" "+l.name(i), a.run(l, i))
+			l.showResult(a.name+" "+l.name(i), a.run(l, i))
 		}
-		if renew {
+		if restartDemo {
 			*demo = task.NewGroup("demo")
-			l.report("demo", l.startDemo(*demo, func(i int) bool { return l.state(i) != devRuns }))
+			l.showResult("demo", l.startDemo(*demo, func(i int) bool { return l.state(i) != stateRunning }))
 		}
 		return false
 	}
@@ -171,176 +171,177 @@ func (l *devLive) obey(line string, demo **task.Group) (quit bool) {
 	return false
 }
 
-func (l *devLive) report(what string, err error) {
+func (l *liveCluster) showResult(what string, err error) {
 	if err != nil {
 		fmt.Fprintf(l.screen, "%s: %v\n", what, err)
 	}
-	l.draw()
+	l.drawTable()
 }
 
-// find returns the node with this name or number, or -1.
-func (l *devLive) find(words []string) int {
+// findNode returns the node with this name or number, or -1.
+func (l *liveCluster) findNode(words []string) int {
 	if len(words) != 1 {
 		return -1
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return slices.IndexFunc(l.rows, func(r devRow) bool {
+	return slices.IndexFunc(l.rows, func(r nodeRow) bool {
 		return r.name == words[0] || strings.TrimLeft(r.name, "n0") == words[0]
 	})
 }
 
-func (l *devLive) state(i int) string {
+func (l *liveCluster) state(i int) string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.rows[i].state
 }
 
-// set changes the state of a node and shows it.
-func (l *devLive) set(i int, state string) {
+// setState changes the state of a node and shows it.
+func (l *liveCluster) setState(i int, state string) {
 	l.mu.Lock()
-	l.rows[i].state, l.rows[i].counts, l.rows[i].in, l.rows[i].out = state, sysapi.Varz{}, 0, 0
+	l.rows[i].state, l.rows[i].varz, l.rows[i].in, l.rows[i].out = state, sysapi.Varz{}, 0, 0
 	l.mu.Unlock()
-	l.draw()
+	l.drawTable()
 }
 
-// add puts a node that has started into the table.
-func (l *devLive) add(i int) {
+// addRow puts a node that has started into the table.
+func (l *liveCluster) addRow(i int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	monitor := remote.NewMonitor(&url.URL{Scheme: "http", Host: l.address(l.ports[i].Monitor)}, nil, devLook/2)
-	l.rows = append(l.rows, devRow{name: l.name(i), address: l.nodes[i].ClientURL(), state: devRuns, monitor: monitor})
+	monitor := remote.NewMonitor(&url.URL{Scheme: "http", Host: l.address(l.ports[i].Monitor)}, nil, pollInterval/2)
+	l.rows = append(l.rows, nodeRow{name: l.name(i), address: l.nodes[i].ClientURL(), state: stateRunning, monitor: monitor})
 }
 
-func (l *devLive) process(i int) *devProcess { return l.nodes[i].(*devProcess) }
+func (l *liveCluster) process(i int) *nodeProcess { return l.nodes[i].(*nodeProcess) }
 
-func (l *devLive) stop(i int) error {
-	if l.state(i) == devOff {
+func (l *liveCluster) stopNode(i int) error {
+	if l.state(i) == stateStopped {
 		return errors.New("it is stopped already")
 	}
-	if err := l.thaw(i); err != nil {
+	if err := l.thawNode(i); err != nil {
 		return err
 	}
-	l.set(i, "stopping")
+	l.setState(i, "stopping")
 	l.process(i).Shutdown()
-	l.set(i, devOff)
+	l.setState(i, stateStopped)
 	return nil
 }
 
-func (l *devLive) freeze(i int) error {
-	if l.state(i) != devRuns {
+func (l *liveCluster) freezeNode(i int) error {
+	if l.state(i) != stateRunning {
 		return errors.New("it is not running")
 	}
 	err := process.Freeze(l.process(i).cmd.Process)
 	if err == nil {
-		l.set(i, devFrozen)
+		l.setState(i, stateFrozen)
 	}
 	return err
 }
 
-func (l *devLive) thaw(i int) error {
-	if l.state(i) != devFrozen {
+func (l *liveCluster) thawNode(i int) error {
+	if l.state(i) != stateFrozen {
 		return nil
 	}
 	err := process.Thaw(l.process(i).cmd.Process)
 	if err == nil {
-		l.set(i, devRuns)
+		l.setState(i, stateRunning)
 	}
 	return err
 }
 
-func (l *devLive) restart(i int) error {
-	if l.state(i) != devOff {
-		if err := l.stop(i); err != nil {
+func (l *liveCluster) restartNode(i int) error {
+	if l.state(i) != stateStopped {
+		if err := l.stopNode(i); err != nil {
 			return err
 		}
 	}
-	l.set(i, "starting")
+	l.setState(i, "starting")
 	node, err := l.launch(i)
 	if err != nil {
-		l.set(i, devOff)
+		l.setState(i, stateStopped)
 		return err
 	}
 	l.nodes[i] = node
-	l.set(i, devRuns)
+	l.setState(i, stateRunning)
 	return nil
 }
 
-// grow adds a node. The nodes of the next start must be a majority, or streams would wait for the others.
-func (l *devLive) grow() error {
-	most := min(2*l.flags.Nodes-1, NodesMax)
+// addNode adds a node. The original nodes must remain a majority: the next run starts only those, and
+// its streams would wait for the added ones.
+func (l *liveCluster) addNode() error {
+	limit := min(2*l.opts.Nodes-1, NodesMax)
 	switch i := len(l.nodes); {
-	case l.flags.Clusters > 1 || l.flags.Leaf || l.flags.Nodes == 1:
+	case l.opts.Clusters > 1 || l.opts.Leaf || l.opts.Nodes == 1:
 		return errors.New("only a cluster of two or more servers can get another one: dunlin dev --nodes 3")
-	case i >= most:
-		return fmt.Errorf("a cluster that has started with %d servers can get up to %d; start with more --nodes", l.flags.Nodes, most)
+	case i >= limit:
+		return fmt.Errorf("a cluster that has started with %d servers can get up to %d; start with more --nodes", l.opts.Nodes, limit)
 	default:
-		if err := l.startNode(i, l.wanted(i)); err != nil {
+		if err := l.startNode(i, l.preferredPorts(i)); err != nil {
 			return err
 		}
-		l.add(i)
+		l.addRow(i)
 		return nil
 	}
 }
 
-// watch keeps the table up to date.
-func (l *devLive) watch(ctx context.Context, typed *term.Terminal) {
+// updateTable keeps the table up to date.
+func (l *liveCluster) updateTable(ctx context.Context, typed *term.Terminal) {
 	for {
 		if columns, lines := logging.Size(l.stdout); columns > 0 {
 			_ = typed.SetSize(columns, lines) // if this fails, the terminal is gone
 		}
-		l.look(ctx)
-		l.draw()
+		l.pollNodes(ctx)
+		l.drawTable()
 		select {
 		case <-ctx.Done():
 			return
-		case <-time.After(devLook):
+		case <-time.After(pollInterval):
 		}
 	}
 }
 
-// look asks all running nodes for their figures.
-func (l *devLive) look(ctx context.Context) {
+// pollNodes asks all running nodes for their metrics.
+func (l *liveCluster) pollNodes(ctx context.Context) {
 	l.mu.Lock()
 	rows := slices.Clone(l.rows)
 	l.mu.Unlock()
-	asked := task.NewGroup("look")
+	requests := task.NewGroup("poll")
 	for i := range rows {
 		r := &rows[i]
-		if r.state != devRuns {
+		if r.state != stateRunning {
 			continue
 		}
-		asked.Go("node", func(context.Context) {
+		requests.Go("node", func(context.Context) {
 			var now sysapi.Varz
 			var streams sysapi.Jsz
 			err := r.monitor.Get(ctx, "dev", "varz", nil, &now)
-			if err == nil && l.flags.Store != "" {
+			if err == nil && l.opts.Store != "" {
 				err = r.monitor.Get(ctx, "dev", "jsz", url.Values{"raft": {"true"}}, &streams)
 			}
 			if r.silent = err != nil; r.silent {
 				return
 			}
-			if before := r.counts; !before.Now.IsZero() {
+			if before := r.varz; !before.Now.IsZero() {
 				each := remote.Rates(now.Now.Sub(before.Now))
 				r.in, r.out = each(now.InClientMsgs, before.InClientMsgs), each(now.OutClientMsgs, before.OutClientMsgs)
 			}
-			r.counts, r.led = now, streams.StreamsLeader
+			r.varz, r.streamsLed = now, streams.StreamsLeader
 		})
 	}
-	asked.Wait()
+	requests.Wait()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for i, r := range rows {
-		if l.rows[i].state == devRuns && r.state == devRuns {
+		if l.rows[i].state == stateRunning && r.state == stateRunning {
 			l.rows[i] = r
 		}
 	}
 }
 
-var devStateColours = map[string]string{devRuns: "32", devFrozen: "36", devOff: "31"}
+var stateColours = map[string]string{stateRunning: "32", stateFrozen: "36", stateStopped: "31"}
 
-// draw shows as much of the table as fits on the terminal.
-func (l *devLive) draw() {
+// drawTable shows as much of the table as fits on the terminal.
+func (l *liveCluster) drawTable() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	cells := [][]string{{"server", "state", "clients", "msgs in/s", "msgs out/s", "streams led", "address"}}
@@ -348,17 +349,17 @@ func (l *devLive) draw() {
 	room := max(lines-5, 1)
 	for _, r := range l.rows[:min(room, len(l.rows))] {
 		row := []string{r.name, r.state, "-", "-", "-", "-", r.address}
-		if r.state == devRuns && r.silent {
+		if r.state == stateRunning && r.silent {
 			row[1] = "no answer"
-		} else if r.state == devRuns {
-			row[2], row[3], row[4] = fmt.Sprint(r.counts.Connections), figure.Short(r.in), figure.Short(r.out)
-			if l.flags.Store != "" {
-				row[5] = fmt.Sprint(r.led)
+		} else if r.state == stateRunning {
+			row[2], row[3], row[4] = fmt.Sprint(r.varz.Connections), figure.Short(r.in), figure.Short(r.out)
+			if l.opts.Store != "" {
+				row[5] = fmt.Sprint(r.streamsLed)
 			}
 		}
 		cells = append(cells, row)
 	}
-	text := l.table(cells)
+	text := l.formatTable(cells)
 	if more := len(l.rows) - room; more > 0 {
 		text += fmt.Sprintf("... and %s\n", output.Count(more, "server"))
 	}

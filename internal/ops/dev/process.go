@@ -19,54 +19,54 @@ import (
 // NodeCommand is the command that dunlin dev uses to start a node in its own process. Users do not need it.
 const NodeCommand = "dev-node"
 
-// devEndWait is how long a node may take to stop before it is killed.
-const devEndWait = 20 * time.Second
+// stopTimeout is how long a node may take to stop before it is killed.
+const stopTimeout = 20 * time.Second
 
-// devSpec is what a node needs to know besides the flags of dunlin dev.
-type devSpec struct {
+// nodeSpec is what a node needs to know besides the flags of dunlin dev.
+type nodeSpec struct {
 	Node   int
-	Ports  []Ports // of all nodes
+	Ports  []Ports // the ports of all nodes
 	Colour bool
 }
 
-// devReady is what a node prints once it is ready.
-type devReady struct{ ClientURL, WebSocketURL string }
+// nodeReady is what a node prints once it is ready.
+type nodeReady struct{ ClientURL, WebSocketURL string }
 
-// RunNode is one node. It ends when its standard input closes, and so never outlives the process that started it.
-func RunNode(f *Options, specJSON string, stdin, stdout, stderr *os.File) error {
-	var spec devSpec
+// RunNode runs one node. It returns when its standard input closes, and so never outlives the process that started it.
+func RunNode(opts *Options, specJSON string, stdin, stdout, stderr *os.File) error {
+	var spec nodeSpec
 	if err := json.Unmarshal([]byte(specJSON), &spec); err != nil {
 		return err
 	}
-	c := newDevCluster(f, output.Ink{On: spec.Colour}, NewScreen(stderr, false))
+	c := newCluster(opts, output.Ink{On: spec.Colour}, NewScreen(stderr, false))
 	c.ports = spec.Ports
-	node, err := c.run(spec.Node)
+	node, err := c.startInProcess(spec.Node)
 	if err != nil {
 		return fmt.Errorf("%s: %w", c.name(spec.Node), err)
 	}
 	c.nodes = []Server{node}
 	defer c.shutdown()
-	if err := json.NewEncoder(stdout).Encode(devReady{node.ClientURL(), node.WebSocketURL()}); err != nil {
+	if err := json.NewEncoder(stdout).Encode(nodeReady{node.ClientURL(), node.WebSocketURL()}); err != nil {
 		return err
 	}
 	_, err = io.Copy(io.Discard, stdin)
 	return err
 }
 
-// devProcess is a node in its own process.
-type devProcess struct {
+// nodeProcess is a node in its own process.
+type nodeProcess struct {
 	cmd   *exec.Cmd
 	stdin io.Closer
-	ready devReady
+	ready nodeReady
 	ended chan struct{}
 }
 
-func (p *devProcess) ClientURL() string    { return p.ready.ClientURL }
-func (p *devProcess) WebSocketURL() string { return p.ready.WebSocketURL }
+func (p *nodeProcess) ClientURL() string    { return p.ready.ClientURL }
+func (p *nodeProcess) WebSocketURL() string { return p.ready.WebSocketURL }
 
 // startProcess starts a node.
-func (c *devCluster) startProcess(node int) (*devProcess, error) {
-	spec, err := json.Marshal(devSpec{Node: node, Ports: c.ports, Colour: c.ink.On})
+func (c *cluster) startProcess(node int) (*nodeProcess, error) {
+	spec, err := json.Marshal(nodeSpec{Node: node, Ports: c.ports, Colour: c.ink.On})
 	if err != nil {
 		return nil, err
 	}
@@ -74,8 +74,8 @@ func (c *devCluster) startProcess(node int) (*devProcess, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &devProcess{cmd: exec.Command(self, append([]string{NodeCommand, string(spec)}, c.flags.Args...)...), ended: make(chan struct{})}
-	p.cmd.Args[0], p.cmd.Stderr = "dunlin", &wholeLines{to: c.screen}
+	p := &nodeProcess{cmd: exec.Command(self, append([]string{NodeCommand, string(spec)}, c.opts.Args...)...), ended: make(chan struct{})}
+	p.cmd.Args[0], p.cmd.Stderr = "dunlin", &lineWriter{to: c.screen}
 	if p.stdin, err = p.cmd.StdinPipe(); err != nil {
 		return nil, err
 	}
@@ -88,7 +88,7 @@ func (c *devCluster) startProcess(node int) (*devProcess, error) {
 	}
 	failed := json.NewDecoder(stdout).Decode(&p.ready)
 	task.NewGroup("node").Go("node", func(context.Context) {
-		_ = p.cmd.Wait() // its log says why it ended
+		_ = p.cmd.Wait() // the log of the node says why it ended
 		close(p.ended)
 	})
 	if failed != nil {
@@ -99,23 +99,23 @@ func (c *devCluster) startProcess(node int) (*devProcess, error) {
 }
 
 // Shutdown stops the node gracefully, and kills it if that takes too long.
-func (p *devProcess) Shutdown() {
-	_, _ = process.Thaw(p.cmd.Process), p.stdin.Close() // it may have ended already
+func (p *nodeProcess) Shutdown() {
+	_, _ = process.Thaw(p.cmd.Process), p.stdin.Close() // both fail if the process has exited already
 	select {
 	case <-p.ended:
-	case <-time.After(devEndWait):
+	case <-time.After(stopTimeout):
 		_ = p.cmd.Process.Kill()
 		<-p.ended
 	}
 }
 
-// wholeLines passes lines on once they are complete.
-type wholeLines struct {
+// lineWriter passes lines on once they are complete.
+type lineWriter struct {
 	to   io.Writer
 	rest []byte
 }
 
-func (w *wholeLines) Write(text []byte) (int, error) {
+func (w *lineWriter) Write(text []byte) (int, error) {
 	w.rest = append(w.rest, text...)
 	end := bytes.LastIndexByte(w.rest, '\n') + 1
 	if end == 0 {

@@ -33,28 +33,28 @@ type Options struct {
 }
 
 // Run runs a cluster until ctx is done. stop cancels ctx and makes the next Ctrl-C end the program at once.
-func Run(ctx context.Context, stop func(), f *Options, stdin, stdout, stderr *os.File) (err error) {
-	if !f.JSON && logging.IsTerminal(stdin) && logging.IsTerminal(stdout) {
-		return runDevLive(ctx, stop, f, stdin, stdout)
+func Run(ctx context.Context, stop func(), opts *Options, stdin, stdout, stderr *os.File) (err error) {
+	if !opts.JSON && logging.IsTerminal(stdin) && logging.IsTerminal(stdout) {
+		return runLive(ctx, stop, opts, stdin, stdout)
 	}
 	shown := stdout
-	if f.JSON {
+	if opts.JSON {
 		shown = stderr
 	}
-	c := newDevCluster(f, output.InkFor(shown), NewScreen(shown, logging.IsTerminal(shown)))
+	c := newCluster(opts, output.InkFor(shown), NewScreen(shown, logging.IsTerminal(shown)))
 	demo := task.NewGroup("demo")
 	defer c.shutdown()
 	defer demo.Close()
 	if err := c.start(); err != nil {
 		return err
 	}
-	if f.JSON {
+	if opts.JSON {
 		err = output.WriteJSON(stdout, c.report())
-		if err == nil && f.Demo {
+		if err == nil && opts.Demo {
 			err = c.startDemo(demo, nil)
 		}
 	} else {
-		err = c.show(demo)
+		err = c.printAddresses(demo)
 	}
 	if err != nil {
 		return err

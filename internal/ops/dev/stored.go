@@ -30,7 +30,7 @@ func newStorer(on Target, replicas int) (*storer, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &storer{c, replicas}, c.count(demoAcks)
+	return &storer{c, replicas}, c.countMessages(demoAcks)
 }
 
 // create asks the server to create the stream, unless it exists. The answer is ignored, because the first messages show
@@ -68,7 +68,7 @@ func (s *storer) publish(ctx context.Context, rate int) error {
 		if rate > 0 {
 			due = min(due, max(1, rate*int(tick)/int(time.Second)))
 		}
-		if err := s.send(demoStored, demoAcks, due); err != nil {
+		if err := s.publishMany(demoStored, demoAcks, due); err != nil {
 			return err
 		}
 		waiting += due

@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	drainLook = time.Second
-	drainWait = 3 * time.Second // for an answer
+	pollInterval = time.Second
+	replyTimeout = 3 * time.Second
 )
 
 // Run drains the server with a name, and prints its progress until it may be stopped or ctx is done.
@@ -28,29 +28,29 @@ func Run(ctx context.Context, login *remote.Login, name string, asJSON bool, std
 		return err
 	}
 	defer c.Close()
-	d := &drain{client: c, name: name, to: stdout, live: logging.IsTerminal(stdout), json: asJSON}
+	d := &drainer{conn: c, name: name, to: stdout, live: logging.IsTerminal(stdout), json: asJSON}
 	return d.run(ctx)
 }
 
-// drain follows the progress of a server that is being drained.
-type drain struct {
-	client *remote.Conn
-	name   string
-	id     string
-	to     io.Writer
-	live   bool
-	json   bool
-	said   string
+// drainer follows the progress of a server that is being drained.
+type drainer struct {
+	conn     *remote.Conn
+	name     string
+	id       string
+	to       io.Writer
+	live     bool
+	json     bool
+	lastLine string
 }
 
-// Report is a line of JSON.
+// Report is one line of the output of --json.
 type Report struct {
 	Server string `json:"server"`
 	sysapi.Drained
 	Done bool `json:"drained"`
 }
 
-func (d *drain) run(ctx context.Context) error {
+func (d *drainer) run(ctx context.Context) error {
 	var answer struct {
 		Server struct{ ID string }
 	}
@@ -58,56 +58,56 @@ func (d *drain) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := d.ask(ctx, "$SYS.REQ.SERVER.PING.VARZ", one, &answer); err != nil {
+	if err := d.request(ctx, "$SYS.REQ.SERVER.PING.VARZ", one, &answer); err != nil {
 		return fmt.Errorf("server %q: %w. nats server list shows the names; the user must be one of the system account", d.name, err)
 	}
-	if d.id = answer.Server.ID; d.id == d.client.Info.ServerID {
+	if d.id = answer.Server.ID; d.id == d.conn.Info.ServerID {
 		return fmt.Errorf("this command is connected to %q itself, which would disconnect it; name another server with --server", d.name)
 	}
 	for {
 		var now struct{ Data sysapi.Drained }
-		if err := d.ask(ctx, "$SYS.REQ.SERVER."+d.id+".DRAIN", nil, &now); err != nil {
+		if err := d.request(ctx, "$SYS.REQ.SERVER."+d.id+".DRAIN", nil, &now); err != nil {
 			return fmt.Errorf("server %q cannot be drained: %w. Is it nats-server, an older version, or stopped already?", d.name, err)
 		}
 		left := &now.Data
 		done := left.Clients+left.Leads == 0
-		if err := d.report(left, done); err != nil || done {
+		if err := d.printProgress(left, done); err != nil || done {
 			return err
 		}
 		select {
 		case <-ctx.Done():
 			if !d.json {
-				d.say("The server goes on draining; run the command again to see how far it is.\n")
+				d.printLine("The server goes on draining; run the command again to see how far it is.\n")
 			}
 			return nil
-		case <-time.After(drainLook):
+		case <-time.After(pollInterval):
 		}
 	}
 }
 
-// report prints how far the server has got, if that has changed.
-func (d *drain) report(left *sysapi.Drained, done bool) error {
+// printProgress prints what the server has left, if that has changed.
+func (d *drainer) printProgress(left *sysapi.Drained, done bool) error {
 	text := fmt.Sprintf("%s has %s and leads %s", output.Printable(d.name), output.Count(left.Clients, "client"), output.Count(left.Leads, "stream"))
-	if text == d.said && !done {
+	if text == d.lastLine && !done {
 		return nil
 	}
-	d.said = text
+	d.lastLine = text
 	if d.json {
 		return json.NewEncoder(d.to).Encode(&Report{d.name, *left, done})
 	}
 	if !done {
-		d.say(text)
+		d.printLine(text)
 		return nil
 	}
-	d.say(fmt.Sprintf("%s has no clients left and leads no replicated streams. You can stop it now.\n", output.Printable(d.name)))
+	d.printLine(fmt.Sprintf("%s has no clients left and leads no replicated streams. You can stop it now.\n", output.Printable(d.name)))
 	if left.Single > 0 {
 		fmt.Fprintf(d.to, "%s will be unavailable while it is stopped: there is no other replica.\n", output.Count(left.Single, "stream"))
 	}
 	return nil
 }
 
-// say replaces the line on a terminal, or else prints a new one.
-func (d *drain) say(text string) {
+// printLine replaces the line on a terminal, or else prints a new one.
+func (d *drainer) printLine(text string) {
 	if d.live {
 		fmt.Fprint(d.to, "\r\x1b[K", text)
 	} else {
@@ -115,11 +115,11 @@ func (d *drain) say(text string) {
 	}
 }
 
-// ask sends a request and reads the answer, which may be an error from the server.
-func (d *drain) ask(ctx context.Context, subject string, body []byte, into any) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, drainWait, fmt.Errorf("no answer within %s", drainWait))
+// request sends a request and reads the answer, which may be an error from the server.
+func (d *drainer) request(ctx context.Context, subject string, body []byte, into any) error {
+	ctx, cancel := context.WithTimeoutCause(ctx, replyTimeout, fmt.Errorf("no answer within %s", replyTimeout))
 	defer cancel()
-	text, err := d.client.Request(ctx, subject, body)
+	text, err := d.conn.Request(ctx, subject, body)
 	if err != nil {
 		return err
 	}

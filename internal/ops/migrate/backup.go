@@ -15,7 +15,7 @@ import (
 
 const (
 	chunkMax    = 512 << 10
-	windowBytes = 8 << 20 // unconfirmed bytes
+	windowBytes = 8 << 20 // of chunks that are not acknowledged yet
 )
 
 // backup is the backup of a stream, as a server sends it.
@@ -25,13 +25,13 @@ type backup struct {
 	inbox *nats.Subscription
 }
 
-func (c *account) backup(ctx context.Context, stream string, chunkBytes int) (*backup, error) {
-	inbox, err := c.Inbox()
+func (a *account) startBackup(ctx context.Context, stream string, chunkBytes int) (*backup, error) {
+	inbox, err := a.Inbox()
 	if err != nil {
 		return nil, err
 	}
-	b := &backup{from: c, inbox: inbox}
-	begun, err := call[jsapi.SnapshotResponse](ctx, c, "STREAM.SNAPSHOT."+stream, &jsapi.SnapshotRequest{DeliverSubject: inbox.Subject, ChunkSize: chunkBytes, WindowSize: windowBytes})
+	b := &backup{from: a, inbox: inbox}
+	begun, err := callAPI[jsapi.SnapshotResponse](ctx, a, "STREAM.SNAPSHOT."+stream, &jsapi.SnapshotRequest{DeliverSubject: inbox.Subject, ChunkSize: chunkBytes, WindowSize: windowBytes})
 	if err == nil && begun.State == nil {
 		err = errors.New("the backup does not say what it has")
 	}
@@ -57,24 +57,24 @@ func (b *backup) next(ctx context.Context) (*nats.Msg, error) {
 	return chunk, nil
 }
 
-// confirm asks for another chunk.
-func (b *backup) confirm(chunk *nats.Msg) error {
+// acknowledge confirms a chunk, which lets the server send another one.
+func (b *backup) acknowledge(chunk *nats.Msg) error {
 	if chunk.Reply == "" {
 		return nil
 	}
 	return b.from.Send(chunk.Reply, "", nil)
 }
 
-// positions reads the positions of a stream's consumers. In the current format of backups they come first, and the rest
-// is not read.
-func (c *account) positions(ctx context.Context, stream string) (map[string]*archive.Consumer, error) {
-	b, err := c.backup(ctx, stream, chunkMax)
+// readPositions reads the positions of a stream's consumers. In the current format of backups they come first, and the
+// rest is not read.
+func (a *account) readPositions(ctx context.Context, stream string) (map[string]*archive.Consumer, error) {
+	b, err := a.startBackup(ctx, stream, chunkMax)
 	if err != nil {
 		return nil, err
 	}
 	defer b.stop()
 	list := positions{}
-	if err := archive.Read(&backupReader{backup: b, ctx: ctx}, list); err != nil && !errors.Is(err, errEnough) {
+	if err := archive.Read(&backupReader{backup: b, ctx: ctx}, list); err != nil && !errors.Is(err, errConsumersRead) {
 		return nil, err
 	}
 	return list, nil
@@ -94,7 +94,7 @@ func (r *backupReader) Read(p []byte) (int, error) {
 			err = io.EOF
 		}
 		if err == nil {
-			err = r.confirm(c)
+			err = r.acknowledge(c)
 		}
 		if err != nil {
 			return 0, err
@@ -106,7 +106,7 @@ func (r *backupReader) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-var errEnough = errors.New("all consumers were read")
+var errConsumersRead = errors.New("all consumers were read")
 
 // positions are the consumers of a backup, by name.
 type positions map[string]*archive.Consumer
@@ -123,7 +123,7 @@ func (p positions) Consumer(c *archive.Consumer) error {
 // Message implements archive.Handler.
 func (p positions) Message(*stream.Message) error {
 	if len(p) > 0 { // in older formats, the consumers follow the messages
-		return errEnough
+		return errConsumersRead
 	}
 	return nil
 }

@@ -16,7 +16,7 @@ import (
 
 // Command is what the flags of dunlin migrate ask for.
 type Command struct {
-	Options Options // Run sets the functions
+	Options Options // Command.Run sets the callbacks
 	DryRun  bool
 	Switch  bool // switch over without asking
 	JSON    bool
@@ -37,24 +37,24 @@ type StreamReport struct {
 }
 
 // Run migrates, shows the progress, and asks the user when to switch over.
-func (f *Command) Run(ctx context.Context, stdin, stdout, stderr *os.File) (err error) {
-	bar, o, moved := output.NewProgressBar(stderr), &f.Options, 0
+func (c *Command) Run(ctx context.Context, stdin, stdout, stderr *os.File) (err error) {
+	bar, o, moved := output.NewProgressBar(stderr), &c.Options, 0
 	text := io.Writer(stdout)
-	if f.JSON {
+	if c.JSON {
 		text = io.Discard
 	}
 	var planned []*Stream
 	o.Planned = func(streams []*Stream) bool {
 		planned = streams
 		err = printPlan(text, streams)
-		return err == nil && !f.DryRun
+		return err == nil && !c.DryRun
 	}
 	o.Progress = func(s *Stream, done, all uint64) {
 		bar.Show(done, all, fmt.Sprintf("%s: %.0f %%", s.Name, 100*float64(done)/float64(all)))
 	}
-	o.Equal = func(ctx context.Context) bool {
+	o.CaughtUp = func(ctx context.Context) bool {
 		bar.Clear()
-		return f.switches(ctx, planned, text, stdin)
+		return c.confirmSwitch(ctx, planned, text, stdin)
 	}
 	o.Moved = func(s *Stream) {
 		bar.Clear()
@@ -63,11 +63,11 @@ func (f *Command) Run(ctx context.Context, stdin, stdout, stderr *os.File) (err 
 	}
 	failed := Run(ctx, o)
 	bar.Clear()
-	if f.JSON && planned != nil {
-		err = errors.Join(err, output.WriteJSON(stdout, reportOf(planned)))
+	if c.JSON && planned != nil {
+		err = errors.Join(err, output.WriteJSON(stdout, newReport(planned)))
 	}
 	if failed != nil {
-		if planned != nil && !f.DryRun {
+		if planned != nil && !c.DryRun {
 			failed = fmt.Errorf("%w\nThe same command continues the migration", failed)
 		}
 		return failed
@@ -78,8 +78,8 @@ func (f *Command) Run(ctx context.Context, stdin, stdout, stderr *os.File) (err 
 	return err
 }
 
-// switches decides whether to switch over, now that both sides have the same messages.
-func (f *Command) switches(ctx context.Context, planned []*Stream, text io.Writer, stdin *os.File) bool {
+// confirmSwitch decides whether to switch over, now that both sides have the same messages.
+func (c *Command) confirmSwitch(ctx context.Context, planned []*Stream, text io.Writer, stdin *os.File) bool {
 	mirrored, later := 0, 0
 	for _, s := range planned {
 		if s.Mirrors {
@@ -94,18 +94,18 @@ func (f *Command) switches(ctx context.Context, planned []*Stream, text io.Write
 	if later > 0 {
 		fmt.Fprintf(text, "%d streams are copied when they switch over.\n", later)
 	}
-	if f.Switch || mirrored+later == 0 {
+	if c.Switch || mirrored+later == 0 {
 		return true
 	}
-	if f.JSON || !logging.IsTerminal(stdin) {
+	if c.JSON || !logging.IsTerminal(stdin) {
 		fmt.Fprintln(text, "Run the same command with --switch to switch over.")
 		return false
 	}
 	fmt.Fprint(text, "Press Enter to switch over, or Ctrl+C to continue another time. ")
-	return enter(ctx, stdin)
+	return awaitEnter(ctx, stdin)
 }
 
-func reportOf(streams []*Stream) *Report {
+func newReport(streams []*Stream) *Report {
 	report := &Report{Streams: []StreamReport{}}
 	for _, s := range streams {
 		report.Streams = append(report.Streams, StreamReport{s.Name, s.Stage.String(), s.State.Msgs, s.State.Bytes, s.Consumers})
@@ -113,8 +113,8 @@ func reportOf(streams []*Stream) *Report {
 	return report
 }
 
-// enter waits for the Enter key.
-func enter(ctx context.Context, stdin *os.File) bool {
+// awaitEnter waits for the Enter key.
+func awaitEnter(ctx context.Context, stdin *os.File) bool {
 	pressed := make(chan bool, 1)
 	task.NewGroup("stdin").Go("reader", func(context.Context) { // ends with the program: nothing interrupts the read
 		_, err := bufio.NewReader(stdin).ReadString('\n')

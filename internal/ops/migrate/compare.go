@@ -8,65 +8,65 @@ import (
 	"dunlin/internal/proto/jsapi"
 )
 
-// settleWait allows for expiring messages: the two sides do not delete them at exactly the same time.
-const settleWait = 3 * time.Second
+// compareTimeout allows for expiring messages: the two sides do not delete them at exactly the same time.
+const compareTimeout = 3 * time.Second
 
-// compare reports how the messages and consumers of the two sides differ, nil if they are equal.
-func (m *migration) compare(ctx context.Context, s *Stream) (differ, err error) {
-	late := time.Now().Add(settleWait)
+// compareSides reports how the messages and consumers of the two sides differ, nil if they are equal.
+func (m *migration) compareSides(ctx context.Context, s *Stream) (difference, err error) {
+	deadline := time.Now().Add(compareTimeout)
 	err = poll(ctx, func() (bool, error) {
-		differ, err = m.compareNow(ctx, s)
-		return differ == nil || time.Now().After(late), err
+		difference, err = m.compareOnce(ctx, s)
+		return difference == nil || time.Now().After(deadline), err
 	})
-	return differ, err
+	return difference, err
 }
 
-func (m *migration) compareNow(ctx context.Context, s *Stream) (differ, err error) {
-	old, err := m.from.stream(ctx, s.Name)
+func (m *migration) compareOnce(ctx context.Context, s *Stream) (difference, err error) {
+	old, err := m.from.streamInfo(ctx, s.Name)
 	if err != nil {
 		return nil, err
 	}
-	there, err := m.to.stream(ctx, s.Name)
+	target, err := m.to.streamInfo(ctx, s.Name)
 	if err != nil {
 		return nil, err
 	}
-	s.there, s.State = there, there.State
-	if a, b := measure(&old.State), measure(&there.State); a != b && !copies(s.config) { // the new side may already have copied more
+	s.target, s.State = target, target.State
+	if a, b := spanOf(&old.State), spanOf(&target.State); a != b && !hasSources(s.newConfig) { // the new side may already have copied more
 		return fmt.Errorf("the old side has %s, the new one %s", a, b), nil
 	}
-	if s.mirrored() { // its consumers come next
+	if s.hasMirror() { // the consumers of a mirror are created and compared later
 		return nil, nil
 	}
 	return m.compareConsumers(ctx, s)
 }
 
-// amount is the part of the state that has to be equal.
-type amount struct{ messages, first, last uint64 }
+// span is the part of a stream's state that must be equal on both sides.
+type span struct{ messages, first, last uint64 }
 
-func measure(s *jsapi.StreamState) amount {
-	a := amount{s.Msgs, s.FirstSeq, s.LastSeq}
+func spanOf(s *jsapi.StreamState) span {
+	a := span{s.Msgs, s.FirstSeq, s.LastSeq}
 	if s.Msgs == 0 {
-		a.first = 0 // the two servers use different values there
+		a.first = 0 // the two servers report different first sequences for an empty stream
 	}
 	return a
 }
 
-func (a amount) String() string {
+func (a span) String() string {
 	return fmt.Sprintf("%d messages from %d to %d", a.messages, a.first, a.last)
 }
 
 // compareConsumers compares the positions of durable consumers; others may end at any moment.
-func (m *migration) compareConsumers(ctx context.Context, s *Stream) (differ, err error) {
-	old, err := m.from.consumers(ctx, s.Name)
+func (m *migration) compareConsumers(ctx context.Context, s *Stream) (difference, err error) {
+	old, err := m.from.listConsumers(ctx, s.Name)
 	if err != nil {
 		return nil, err
 	}
-	there, err := m.to.consumers(ctx, s.Name)
+	targets, err := m.to.listConsumers(ctx, s.Name)
 	if err != nil {
 		return nil, err
 	}
 	positions := map[string]uint64{}
-	for _, c := range there {
+	for _, c := range targets {
 		positions[c.Name] = c.AckFloor.Stream
 	}
 	s.Consumers = 0

@@ -10,30 +10,30 @@ import (
 )
 
 const (
-	// finishWait limits how long the last answer to a restore may take: the server may have to read everything again.
-	finishWait = time.Hour
-	// copiesMax is how often a stream is copied if the two sides still differ afterwards.
+	// restoreTimeout limits how long the last answer to a restore may take: the server may have to read everything again.
+	restoreTimeout = time.Hour
+	// copiesMax is how many times a stream is copied if the two sides still differ afterwards.
 	copiesMax = 3
 )
 
 // copyWhole copies a held stream as a backup, until both sides are equal.
 func (m *migration) copyWhole(ctx context.Context, s *Stream) error {
 	for try := 1; ; try++ {
-		if err := m.remove(ctx, s); err != nil {
+		if err := m.deleteCopy(ctx, s); err != nil {
 			return err
 		}
-		if err := m.pipe(ctx, s); err != nil {
+		if err := m.restoreBackup(ctx, s); err != nil {
 			if try < copiesMax && m.findLateCopy(ctx, s) {
 				continue
 			}
 			return err
 		}
-		differ, err := m.compare(ctx, s)
-		if err != nil || differ == nil {
+		difference, err := m.compareSides(ctx, s)
+		if err != nil || difference == nil {
 			return err
 		}
 		if try == copiesMax {
-			return fmt.Errorf("both sides differ: %w", differ)
+			return fmt.Errorf("both sides differ: %w", difference)
 		}
 	}
 }
@@ -41,36 +41,36 @@ func (m *migration) copyWhole(ctx context.Context, s *Stream) error {
 // findLateCopy reports whether an incomplete copy of a stream has appeared on the new side. A server finishes a restore
 // even if its client has gone, so the copy of an interrupted run can appear after the next run has made its plan.
 func (m *migration) findLateCopy(ctx context.Context, s *Stream) bool {
-	there, err := m.to.stream(ctx, s.Name)
-	if err != nil || there.Config.Metadata[metaCopy] == "" {
+	target, err := m.to.streamInfo(ctx, s.Name)
+	if err != nil || target.Config.Metadata[metaCopy] == "" {
 		return false
 	}
-	s.there = there
+	s.target = target
 	return true
 }
 
-// remove deletes what an earlier run or attempt has left on the new side.
-func (m *migration) remove(ctx context.Context, s *Stream) error {
-	if s.there == nil {
+// deleteCopy deletes what an earlier run or attempt has left on the new side.
+func (m *migration) deleteCopy(ctx context.Context, s *Stream) error {
+	if s.target == nil {
 		return nil
 	}
-	if _, err := call[jsapi.Done](ctx, m.to, "STREAM.DELETE."+s.Name, nil); err != nil && !errors.Is(err, jsapi.ErrStreamNotFound) {
+	if _, err := callAPI[jsapi.Done](ctx, m.to, "STREAM.DELETE."+s.Name, nil); err != nil && !errors.Is(err, jsapi.ErrStreamNotFound) {
 		return err
 	}
-	s.there = nil
+	s.target = nil
 	return nil
 }
 
-// pipe restores a backup while it is being created. Clients see the new stream once it is complete.
-func (m *migration) pipe(ctx context.Context, s *Stream) error {
-	from, err := m.from.backup(ctx, s.Name, min(chunkMax, int(m.to.Info.MaxPayload)))
+// restoreBackup restores a backup while it is being created. Clients see the new stream once it is complete.
+func (m *migration) restoreBackup(ctx context.Context, s *Stream) error {
+	from, err := m.from.startBackup(ctx, s.Name, min(chunkMax, int(m.to.Info.MaxPayload)))
 	if err != nil {
 		return err
 	}
 	defer from.stop()
-	config := incomplete(s.config)
+	config := copyConfig(s.newConfig)
 	config.Sealed = false // the last update seals it
-	into, err := call[jsapi.RestoreResponse](ctx, m.to, "STREAM.RESTORE."+s.Name, &jsapi.RestoreRequest{Config: *config, State: from.state})
+	into, err := callAPI[jsapi.RestoreResponse](ctx, m.to, "STREAM.RESTORE."+s.Name, &jsapi.RestoreRequest{Config: *config, State: from.state})
 	if err != nil {
 		return err
 	}
@@ -80,11 +80,11 @@ func (m *migration) pipe(ctx context.Context, s *Stream) error {
 			return err
 		}
 		if len(c.Data) == 0 {
-			ctx, cancel := context.WithTimeout(ctx, finishWait)
+			ctx, cancel := context.WithTimeout(ctx, restoreTimeout)
 			defer cancel()
-			made, err := ask[jsapi.StreamCreateResponse](ctx, m.to, into.DeliverSubject, nil)
+			made, err := requestJSON[jsapi.StreamCreateResponse](ctx, m.to, into.DeliverSubject, nil)
 			if err == nil {
-				s.there = made.StreamInfo
+				s.target = made.StreamInfo
 			}
 			return err
 		}
@@ -93,13 +93,13 @@ func (m *migration) pipe(ctx context.Context, s *Stream) error {
 			return err
 		}
 		if len(answer) > 0 {
-			_, err = read[jsapi.Response](m.to, into.DeliverSubject, answer)
+			_, err = parseResponse[jsapi.Response](m.to, into.DeliverSubject, answer)
 			return errors.Join(errors.New("the new side stopped the restore"), err)
 		}
-		if err := from.confirm(c); err != nil {
+		if err := from.acknowledge(c); err != nil {
 			return err
 		}
 		done += uint64(len(c.Data))
-		m.o.Progress(s, min(done, s.State.Bytes), s.State.Bytes)
+		m.options.Progress(s, min(done, s.State.Bytes), s.State.Bytes)
 	}
 }

@@ -23,23 +23,23 @@ const (
 	metaCopy = "dunlin.copy"
 )
 
-// pausedHere is the time until which the consumers of a held stream are paused. It distinguishes them from those that a
-// user has paused.
-var pausedHere = time.Date(2222, 2, 2, 0, 0, 0, 0, time.UTC)
+// migrationPause is the time until which the consumers of a held stream are paused. It distinguishes them from those
+// that a user has paused.
+var migrationPause = time.Date(2222, 2, 2, 0, 0, 0, 0, time.UTC)
 
 const (
-	// restMax is how long clients may take to acknowledge the messages that they have received, and idleMax how long
+	// ackWaitMax is how long clients may take to acknowledge the messages that they have received, and ackIdleMax how long
 	// there may be no acknowledgement. The new side delivers the remaining messages again.
-	restMax, idleMax = 10 * time.Second, 2 * time.Second
+	ackWaitMax, ackIdleMax = 10 * time.Second, 2 * time.Second
 
 	pollMin, pollMax = 5 * time.Millisecond, 200 * time.Millisecond
 )
 
-// original returns the configuration that a stream had before it was held, and whether it is held.
-func original(c *jsapi.StreamConfig) (*jsapi.StreamConfig, bool, error) {
+// originalConfig returns the configuration that a stream had before it was held, and whether it is held.
+func originalConfig(c *jsapi.StreamConfig) (*jsapi.StreamConfig, bool, error) {
 	text, held := c.Metadata[metaHeld]
 	if !held {
-		return own(c), false, nil
+		return userConfig(c), false, nil
 	}
 	before := new(jsapi.StreamConfig)
 	if err := json.Unmarshal([]byte(text), before); err != nil || before.Name != c.Name {
@@ -48,22 +48,22 @@ func original(c *jsapi.StreamConfig) (*jsapi.StreamConfig, bool, error) {
 	return before, true, nil
 }
 
-// own returns a configuration without the metadata that a server has added.
-func own(c *jsapi.StreamConfig) *jsapi.StreamConfig {
+// userConfig returns a configuration without the metadata that a server has added.
+func userConfig(c *jsapi.StreamConfig) *jsapi.StreamConfig {
 	next := *c
 	next.Metadata = maps.Clone(c.Metadata)
 	maps.DeleteFunc(next.Metadata, func(name, _ string) bool { return strings.HasPrefix(name, "_nats.") })
 	return &next
 }
 
-// hold returns the configuration of a stream while it is held. A stream that copies others continues to do so, since it
-// has no publishers.
-func hold(c *jsapi.StreamConfig) *jsapi.StreamConfig {
-	next := own(c)
+// heldConfig returns the configuration of a stream while it is held. A stream that copies others continues to do so,
+// since it has no publishers.
+func heldConfig(c *jsapi.StreamConfig) *jsapi.StreamConfig {
+	next := userConfig(c)
 	if next.Metadata == nil {
 		next.Metadata = map[string]string{}
 	}
-	next.Metadata[metaHeld] = string(jsapi.Encode(own(c)))
+	next.Metadata[metaHeld] = string(jsapi.Encode(userConfig(c)))
 	if len(c.Subjects) == 0 || c.Sealed { // it accepts no messages anyway
 		return next
 	}
@@ -73,54 +73,55 @@ func hold(c *jsapi.StreamConfig) *jsapi.StreamConfig {
 	return next
 }
 
-// copies reports whether a stream gets messages from other streams.
-func copies(c *jsapi.StreamConfig) bool { return c.Mirror != nil || len(c.Sources) > 0 }
+// hasSources reports whether a stream gets messages from other streams.
+func hasSources(c *jsapi.StreamConfig) bool { return c.Mirror != nil || len(c.Sources) > 0 }
 
-// incomplete is the configuration of a copy until it is complete.
-func incomplete(c *jsapi.StreamConfig) *jsapi.StreamConfig {
-	next := hold(c)
+// copyConfig returns the configuration that a stream has on the new side until its copy is complete.
+func copyConfig(c *jsapi.StreamConfig) *jsapi.StreamConfig {
+	next := heldConfig(c)
 	delete(next.Metadata, metaHeld)
 	next.Metadata[metaCopy] = "incomplete"
 	return next
 }
 
-// rest pauses the consumers of a stream, and gives their clients some time to acknowledge what they have received.
-func (c *account) rest(ctx context.Context, stream string) error {
-	consumers, err := c.consumers(ctx, stream)
+// pauseConsumers pauses the consumers of a stream, and gives their clients some time to acknowledge what they have
+// received.
+func (a *account) pauseConsumers(ctx context.Context, stream string) error {
+	consumers, err := a.listConsumers(ctx, stream)
 	if err != nil {
 		return err
 	}
-	for _, one := range consumers {
-		if one.Paused {
+	for _, consumer := range consumers {
+		if consumer.Paused {
 			continue
 		}
-		if err := c.pause(ctx, stream, one.Name, pausedHere); err != nil {
+		if err := a.pauseConsumer(ctx, stream, consumer.Name, migrationPause); err != nil {
 			return err
 		}
 	}
-	late, idle, before := time.Now().Add(restMax), time.Now().Add(idleMax), -1
+	deadline, idle, before := time.Now().Add(ackWaitMax), time.Now().Add(ackIdleMax), -1
 	return poll(ctx, func() (bool, error) {
-		consumers, err := c.consumers(ctx, stream)
+		consumers, err := a.listConsumers(ctx, stream)
 		open := 0
-		for _, one := range consumers {
-			open += one.NumAckPending
+		for _, consumer := range consumers {
+			open += consumer.NumAckPending
 		}
 		if open != before {
-			idle, before = time.Now().Add(idleMax), open
+			idle, before = time.Now().Add(ackIdleMax), open
 		}
-		return open == 0 || time.Now().After(late) || time.Now().After(idle), err
+		return open == 0 || time.Now().After(deadline) || time.Now().After(idle), err
 	})
 }
 
-// resume ends the pause of consumers that rest has paused.
-func (c *account) resume(ctx context.Context, stream string) error {
-	consumers, err := c.consumers(ctx, stream)
+// resumeConsumers ends the pause of consumers that pauseConsumers has paused.
+func (a *account) resumeConsumers(ctx context.Context, stream string) error {
+	consumers, err := a.listConsumers(ctx, stream)
 	if err != nil {
 		return err
 	}
-	for _, one := range consumers {
-		if until := one.Config.PauseUntil; until != nil && until.Equal(pausedHere) {
-			if err := c.pause(ctx, stream, one.Name, time.Time{}); err != nil {
+	for _, consumer := range consumers {
+		if until := consumer.Config.PauseUntil; until != nil && until.Equal(migrationPause) {
+			if err := a.pauseConsumer(ctx, stream, consumer.Name, time.Time{}); err != nil {
 				return err
 			}
 		}
@@ -128,11 +129,11 @@ func (c *account) resume(ctx context.Context, stream string) error {
 	return nil
 }
 
-// settle waits until a held stream has stored the messages that were on their way.
-func (c *account) settle(ctx context.Context, stream string) error {
+// awaitLastMessage waits until a held stream has stored the messages that were in flight.
+func (a *account) awaitLastMessage(ctx context.Context, stream string) error {
 	last, first := uint64(0), true
 	return poll(ctx, func() (bool, error) {
-		info, err := c.stream(ctx, stream)
+		info, err := a.streamInfo(ctx, stream)
 		if err != nil {
 			return false, err
 		}

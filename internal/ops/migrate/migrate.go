@@ -19,27 +19,27 @@ type Options struct {
 	Planned func([]*Stream) bool
 	// Progress is called while a stream is copied.
 	Progress func(s *Stream, done, all uint64)
-	// Equal is called when the new side has all messages, and keeps up with new ones while the function runs. If it
+	// CaughtUp is called when the new side has all messages, and keeps up with new ones while the function runs. If it
 	// returns false, Run ends without moving anything.
-	Equal func(context.Context) bool
+	CaughtUp func(context.Context) bool
 	// Moved is called for each stream that the new side now serves.
 	Moved func(*Stream)
 }
 
-// undoWait limits how long it may take to give a stream back to the old side.
-const undoWait = 30 * time.Second
+// rollbackTimeout limits how long it may take to give a stream back to the old side.
+const rollbackTimeout = 30 * time.Second
 
 // migration is one run.
 type migration struct {
-	o        *Options
+	options  *Options
 	from, to *account
 	streams  []*Stream
-	relays   map[string]func() // by stream, functions that end the relay of its messages; for the reader of the new side
+	relays   map[string]func() // ends the relay of each stream; only the reader of the new side uses it
 }
 
 // Run moves all streams that have not been moved yet.
 func Run(ctx context.Context, o *Options) error {
-	m := &migration{o: o, relays: map[string]func(){}}
+	m := &migration{options: o, relays: map[string]func(){}}
 	var err error
 	if m.from, err = dialAccount(ctx, o.From); err != nil {
 		return fmt.Errorf("connecting to the old side: %w", err)
@@ -49,14 +49,14 @@ func Run(ctx context.Context, o *Options) error {
 		return fmt.Errorf("connecting to the new side: %w", err)
 	}
 	defer m.to.Close()
-	if err := m.plan(ctx); err != nil || !o.Planned(m.streams) {
+	if err := m.planStreams(ctx); err != nil || !o.Planned(m.streams) {
 		return err
 	}
-	if err := m.mirrorAll(ctx); err != nil || !o.Equal(ctx) {
+	if err := m.mirrorAll(ctx); err != nil || !o.CaughtUp(ctx) {
 		return err
 	}
 	for _, s := range m.streams {
-		if err := m.move(ctx, s); err != nil {
+		if err := m.moveStream(ctx, s); err != nil {
 			return fmt.Errorf("stream %q: %w", s.Name, err)
 		}
 		o.Moved(s)
@@ -64,57 +64,57 @@ func Run(ctx context.Context, o *Options) error {
 	return nil
 }
 
-// move switches a stream over to the new side. If that fails, the old side serves it again.
-func (m *migration) move(ctx context.Context, s *Stream) error {
+// moveStream switches a stream over to the new side. If that fails, the old side serves it again.
+func (m *migration) moveStream(ctx context.Context, s *Stream) error {
 	if s.Stage != Moved {
-		if err := m.prepare(ctx, s); err != nil {
-			return errors.Join(err, m.giveBack(s))
+		if err := m.holdAndCopy(ctx, s); err != nil {
+			return errors.Join(err, m.rollBack(s))
 		}
 		ctx = context.WithoutCancel(ctx) // from here on, finishing is faster than going back
-		if err := m.to.update(ctx, s.config); err != nil {
+		if err := m.to.updateStream(ctx, s.newConfig); err != nil {
 			if refused := (*jsapi.Error)(nil); errors.As(err, &refused) {
-				return errors.Join(err, m.giveBack(s))
+				return errors.Join(err, m.rollBack(s))
 			}
 			return fmt.Errorf("it is not known which side serves it; run the same command again: %w", err)
 		}
 		s.Stage = Moved
 	}
-	if err := m.to.resume(ctx, s.Name); err != nil { // needed after an earlier run that was interrupted here
+	if err := m.to.resumeConsumers(ctx, s.Name); err != nil { // also for a stream that an interrupted run has moved
 		return fmt.Errorf("it has moved, but some consumers still pause; run the same command again: %w", err)
 	}
 	return nil
 }
 
-// prepare holds a stream on the old side, and completes its copy.
-func (m *migration) prepare(ctx context.Context, s *Stream) error {
+// holdAndCopy holds a stream on the old side, and completes its copy.
+func (m *migration) holdAndCopy(ctx context.Context, s *Stream) error {
 	if s.Stage == Waiting {
-		if err := m.from.rest(ctx, s.Name); err != nil {
+		if err := m.from.pauseConsumers(ctx, s.Name); err != nil {
 			return err
 		}
-		if err := m.from.update(ctx, hold(s.before)); err != nil {
+		if err := m.from.updateStream(ctx, heldConfig(s.oldConfig)); err != nil {
 			return err
 		}
 		s.Stage = Held
 	}
-	if err := m.from.settle(ctx, s.Name); err != nil {
+	if err := m.from.awaitLastMessage(ctx, s.Name); err != nil {
 		return err
 	}
-	if s.mirrored() {
-		differ, err := m.completeMirror(ctx, s)
-		if err != nil || differ == nil {
+	if s.hasMirror() {
+		difference, err := m.completeMirror(ctx, s)
+		if err != nil || difference == nil {
 			return err
 		}
 	}
 	return m.copyWhole(ctx, s)
 }
 
-// giveBack makes the old side serve a stream again.
-func (m *migration) giveBack(s *Stream) error {
-	ctx, cancel := context.WithTimeout(context.Background(), undoWait)
+// rollBack makes the old side serve a stream again.
+func (m *migration) rollBack(s *Stream) error {
+	ctx, cancel := context.WithTimeout(context.Background(), rollbackTimeout)
 	defer cancel()
-	err := m.from.update(ctx, s.before)
+	err := m.from.updateStream(ctx, s.oldConfig)
 	if err == nil {
-		err = m.from.resume(ctx, s.Name)
+		err = m.from.resumeConsumers(ctx, s.Name)
 	}
 	if err != nil {
 		return fmt.Errorf("the old side accepts no messages for it until the same command has run again: %w", err)

@@ -42,7 +42,7 @@ func migration(from, to *testkit.Server) *migrate.Options {
 	return &migrate.Options{
 		From: remote.Login{URLs: from.ClientURL()}, To: remote.Login{URLs: to.ClientURL()},
 		Planned: func([]*migrate.Stream) bool { return true }, Progress: func(*migrate.Stream, uint64, uint64) {},
-		Equal: func(context.Context) bool { return true }, Moved: func(*migrate.Stream) {},
+		CaughtUp: func(context.Context) bool { return true }, Moved: func(*migrate.Stream) {},
 	}
 }
 
@@ -92,7 +92,7 @@ func TestMigrateDeletedMeanwhile(t *testing.T) {
 		"HISTORY": "1 HISTORY.a 1, 2 HISTORY.k 2, 5 HISTORY.k 1, last 5",
 		"TAIL":    "1 TAIL.a 1, 2 TAIL.k 2, last 4",
 		"EMPTY":   "last 4",
-		"LATE":    "1 LATE.a 1, 2 LATE.k 2, 3 LATE.k 3, 4 LATE.b 4, last 6", // one more sequence: see passLast
+		"LATE":    "1 LATE.a 1, 2 LATE.k 2, 3 LATE.k 3, 4 LATE.b 4, last 6", // one more sequence: see skipDeletedTail
 		"KEPT":    "1 KEPT.a 1, 2 KEPT.k 2, 3 KEPT.k 3, 4 KEPT.b 4, last 4",
 	} {
 		config := jetstream.StreamConfig{Name: name, Subjects: []string{name + ".>"}}
@@ -103,7 +103,7 @@ func TestMigrateDeletedMeanwhile(t *testing.T) {
 		publishAll(t, old, name+".a", name+".k", name+".k", name+".b")
 	}
 	o, moved := migration(from, to), 0
-	o.Equal = func(context.Context) bool { return false }
+	o.CaughtUp = func(context.Context) bool { return false }
 	if err := migrate.Run(t.Context(), o); err != nil {
 		t.Fatal(err)
 	}
@@ -111,7 +111,7 @@ func TestMigrateDeletedMeanwhile(t *testing.T) {
 	if s, err := old.Stream(t.Context(), "LATE"); err != nil || s.DeleteMsg(t.Context(), 5) != nil {
 		t.Fatal(err)
 	}
-	o.Equal = func(ctx context.Context) bool {
+	o.CaughtUp = func(ctx context.Context) bool {
 		for _, s := range streams {
 			var err error
 			switch s.CachedInfo().Config.Name {
@@ -171,7 +171,7 @@ func TestMigrateInterrupted(t *testing.T) {
 				return true
 			}
 			o.Planned = func([]*migrate.Stream) bool { return at("planned") }
-			o.Equal = func(context.Context) bool { return at("mirrored") }
+			o.CaughtUp = func(context.Context) bool { return at("mirrored") }
 			o.Progress = func(s *migrate.Stream, _, _ uint64) { _ = s.Stage == migrate.Held && at("moving") }
 			o.Moved = func(*migrate.Stream) { at("moved") }
 			if err := migrate.Run(ctx, o); err == nil {

@@ -33,65 +33,66 @@ type Stream struct {
 	Consumers int
 	Mirrors   bool // it is copied while the old side still serves it; other streams are copied when they switch over
 
-	before *jsapi.StreamConfig // on the old side
-	config *jsapi.StreamConfig // for the new side
-	there  *jsapi.StreamInfo   // on the new side
+	oldConfig *jsapi.StreamConfig // as it was on the old side before it was held
+	newConfig *jsapi.StreamConfig // what the new side gets in the end
+	target    *jsapi.StreamInfo   // the stream on the new side, nil if there is none
 }
 
-// plan compares the streams of the two sides. An error names every stream that cannot be moved.
-func (m *migration) plan(ctx context.Context) error {
-	old, err := m.from.streams(ctx)
+// planStreams compares the streams of the two sides. An error names every stream that cannot be moved.
+func (m *migration) planStreams(ctx context.Context) error {
+	old, err := m.from.listStreams(ctx)
 	if err != nil {
 		return err
 	}
-	there, err := m.to.streams(ctx)
+	targets, err := m.to.listStreams(ctx)
 	if err != nil {
 		return err
 	}
-	var wrong []error
+	var problems []error
 	for _, name := range slices.Sorted(maps.Keys(old)) {
-		s, err := m.planned(old[name], there[name])
+		s, err := m.planStream(old[name], targets[name])
 		if err != nil {
-			wrong = append(wrong, err)
+			problems = append(problems, err)
 			continue
 		}
 		m.streams = append(m.streams, s)
 	}
-	// Streams that copy others come last, so that the others already exist.
-	slices.SortStableFunc(m.streams, func(a, b *Stream) int { return cmp.Compare(rank(a.config), rank(b.config)) })
-	return errors.Join(wrong...)
+	// Streams that copy others come last, so that their origins already exist.
+	slices.SortStableFunc(m.streams, func(a, b *Stream) int { return cmp.Compare(moveOrder(a.newConfig), moveOrder(b.newConfig)) })
+	return errors.Join(problems...)
 }
 
-func rank(c *jsapi.StreamConfig) int {
-	if copies(c) {
+// moveOrder sorts streams with sources after all others.
+func moveOrder(c *jsapi.StreamConfig) int {
+	if hasSources(c) {
 		return 1
 	}
 	return 0
 }
 
-func (m *migration) planned(old, there *jsapi.StreamInfo) (*Stream, error) {
-	before, held, err := original(&old.Config)
+func (m *migration) planStream(old, target *jsapi.StreamInfo) (*Stream, error) {
+	before, held, err := originalConfig(&old.Config)
 	if err != nil {
 		return nil, err
 	}
 	config := *before
 	config.Placement = nil // the new side has its own clusters and tags
-	if m.o.Replicas > 0 {
-		config.Replicas = m.o.Replicas
+	if m.options.Replicas > 0 {
+		config.Replicas = m.options.Replicas
 	} else if m.to.Info.Cluster == "" {
 		config.Replicas = 1
 	}
-	s := &Stream{Name: config.Name, State: old.State, Consumers: old.State.Consumers, before: before, config: &config, there: there}
+	s := &Stream{Name: config.Name, State: old.State, Consumers: old.State.Consumers, oldConfig: before, newConfig: &config, target: target}
 	if held {
 		s.Stage = Held
 	}
-	if there != nil && there.Config.Metadata[metaCopy] == "" {
-		if _, given := there.Config.Metadata[metaHeld]; given || !held {
+	if target != nil && target.Config.Metadata[metaCopy] == "" {
+		if _, given := target.Config.Metadata[metaHeld]; given || !held {
 			return nil, fmt.Errorf("stream %q exists on both sides; delete or rename one of them", s.Name)
 		}
-		s.Stage, s.State = Moved, there.State
+		s.Stage, s.State = Moved, target.State
 	}
 	relayed := m.to.Info.Dunlin != "" // nats-server refuses relayed messages
-	s.Mirrors = s.mirrored() || s.Stage == Waiting && relayed && canMirror(&config, &old.State)
+	s.Mirrors = s.hasMirror() || s.Stage == Waiting && relayed && canMirror(&config, &old.State)
 	return s, nil
 }

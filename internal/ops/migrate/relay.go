@@ -20,8 +20,8 @@ const (
 	flowSubjects = "$JS.FC.>"
 )
 
-// relay connects the two sides.
-func (m *migration) relay() {
+// startRelay connects the two sides.
+func (m *migration) startRelay() {
 	from, to := m.from.tap, m.to.tap
 	from.peer.Store(to)
 	to.peer.Store(from)

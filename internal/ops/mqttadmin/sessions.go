@@ -26,25 +26,25 @@ func PrintSessions(ctx context.Context, c *remote.Conn, asJSON bool, stdout io.W
 	if asJSON {
 		return output.WriteJSON(stdout, list)
 	}
-	_, err = io.WriteString(stdout, sessionsText(list))
+	_, err = io.WriteString(stdout, formatSessions(list))
 	return err
 }
 
-func askMQTT(ctx context.Context, c *remote.Conn, subject string, question, answer any) error {
-	body, err := json.Marshal(question)
+func requestJSON(ctx context.Context, c *remote.Conn, subject string, request, response any) error {
+	body, err := json.Marshal(request)
 	if err != nil {
 		return err
 	}
 	if body, err = c.Request(ctx, subject, body); err != nil {
 		return fmt.Errorf("no server answers for MQTT sessions of this account: %w", err)
 	}
-	return json.Unmarshal(body, answer)
+	return json.Unmarshal(body, response)
 }
 
 // RemoveSession ends a session, and disconnects its client.
 func RemoveSession(ctx context.Context, c *remote.Conn, client, user string) error {
 	var a sysapi.MQTTRemoved
-	if err := askMQTT(ctx, c, sysapi.MQTTRemoveSubject, &sysapi.MQTTRemove{Client: client, User: user}, &a); err != nil {
+	if err := requestJSON(ctx, c, sysapi.MQTTRemoveSubject, &sysapi.MQTTRemove{Client: client, User: user}, &a); err != nil {
 		return err
 	}
 	if a.Error != "" {
@@ -58,7 +58,7 @@ func listSessions(ctx context.Context, c *remote.Conn) ([]sysapi.MQTTSession, er
 	list := []sysapi.MQTTSession{}
 	for next := uint64(0); ; {
 		var a sysapi.MQTTSessions
-		if err := askMQTT(ctx, c, sysapi.MQTTSessionsSubject, &sysapi.MQTTSessionsRequest{Next: next}, &a); err != nil {
+		if err := requestJSON(ctx, c, sysapi.MQTTSessionsSubject, &sysapi.MQTTSessionsRequest{Next: next}, &a); err != nil {
 			return nil, err
 		}
 		if a.Error != "" {
@@ -75,7 +75,7 @@ func listSessions(ctx context.Context, c *remote.Conn) ([]sysapi.MQTTSession, er
 	}
 }
 
-func sessionsText(list []sysapi.MQTTSession) string {
+func formatSessions(list []sysapi.MQTTSession) string {
 	var b strings.Builder
 	w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(w, "CLIENT\tUSER\tCONNECTED\tEXPIRES\tSUBSCRIPTIONS")

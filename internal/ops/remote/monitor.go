@@ -18,7 +18,7 @@ import (
 const (
 	// DefaultMonitor is the usual address of a server's monitoring port.
 	DefaultMonitor = "http://127.0.0.1:8222"
-	answerMax      = 64 << 20
+	responseMax    = 64 << 20
 )
 
 // Monitor is the monitoring port of a server.
@@ -52,18 +52,18 @@ func (m *Monitor) Get(ctx context.Context, command, path string, query url.Value
 	if err != nil {
 		return err
 	}
-	answer, err := m.client.Do(request)
+	response, err := m.client.Do(request)
 	if err != nil {
 		return fmt.Errorf("%w. Is this the monitoring port of a running server? It is set by http or -m", err)
 	}
-	defer answer.Body.Close()
-	body := io.LimitReader(answer.Body, answerMax)
+	defer response.Body.Close()
+	body := io.LimitReader(response.Body, responseMax)
 	switch {
-	case answer.StatusCode == http.StatusNotFound:
+	case response.StatusCode == http.StatusNotFound:
 		return fmt.Errorf("%s does not exist: the server is not Dunlin, is older than dunlin %s, or has no system account", at, command)
-	case answer.StatusCode != http.StatusOK:
+	case response.StatusCode != http.StatusOK:
 		why, _ := io.ReadAll(io.LimitReader(body, 1000)) // the status alone says enough
-		return fmt.Errorf("%s: %s: %s", at, answer.Status, output.Printable(string(why)))
+		return fmt.Errorf("%s: %s: %s", at, response.Status, output.Printable(string(why)))
 	}
 	if err := json.NewDecoder(body).Decode(into); err != nil {
 		return fmt.Errorf("%s: unreadable answer: %w", at, err)
@@ -71,7 +71,8 @@ func (m *Monitor) Get(ctx context.Context, command, path string, query url.Value
 	return nil
 }
 
-// Rates returns how much a counter has grown per second. If it has shrunk, the server has restarted.
+// Rates returns a function that tells how much a counter has grown per second over an interval. The rate is 0 if the
+// counter has shrunk, which means that the server has restarted.
 func Rates(over time.Duration) func(now, before int64) float64 {
 	return func(now, before int64) float64 {
 		if over <= 0 {

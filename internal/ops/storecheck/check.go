@@ -27,7 +27,7 @@ type Options struct {
 
 // Run checks the directory that holds the streams. It returns an error if damage remains.
 func Run(ctx context.Context, o *Options, stdout, stderr *os.File) error {
-	dir, keys, err := storeOf(o.ConfigFile, o.Dir)
+	dir, keys, err := locateStore(o.ConfigFile, o.Dir)
 	if err != nil {
 		return err
 	}
@@ -50,8 +50,8 @@ func Run(ctx context.Context, o *Options, stdout, stderr *os.File) error {
 	return err
 }
 
-// storeOf finds the folder that holds the streams, and the keys to its files.
-func storeOf(file, dir string) (string, vault.Keys, error) {
+// locateStore finds the directory that holds the streams, and the keys to its files.
+func locateStore(file, dir string) (string, vault.Keys, error) {
 	o := config.New()
 	if file != "" {
 		var err error

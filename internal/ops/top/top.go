@@ -20,22 +20,22 @@ import (
 	"dunlin/internal/proto/sysapi"
 )
 
-// topOrders are the sort orders for connections. Each has a column to sort by, and the requests that return the
-// connections to show first.
-var topOrders = map[string]struct {
-	by    func(*topConnection) float64
+// sortOrders are the sort orders for connections. Each has the value to sort by, and the sort keys of /connz that
+// return the candidates.
+var sortOrders = map[string]struct {
+	by    func(*connectionRow) float64
 	sorts []string
 }{
-	"bytes":   {func(c *topConnection) float64 { return c.BytesIn + c.BytesOut }, []string{"bytes_from", "bytes_to"}},
-	"msgs":    {func(c *topConnection) float64 { return c.MsgsIn + c.MsgsOut }, []string{"msgs_from", "msgs_to"}},
-	"pending": {func(c *topConnection) float64 { return float64(c.Pending) }, []string{"pending"}},
-	"subs":    {func(c *topConnection) float64 { return float64(c.Subscriptions) }, []string{"subs"}},
-	"rtt":     {func(c *topConnection) float64 { return float64(c.rtt) }, []string{"rtt"}},
+	"bytes":   {func(c *connectionRow) float64 { return c.BytesIn + c.BytesOut }, []string{"bytes_from", "bytes_to"}},
+	"msgs":    {func(c *connectionRow) float64 { return c.MsgsIn + c.MsgsOut }, []string{"msgs_from", "msgs_to"}},
+	"pending": {func(c *connectionRow) float64 { return float64(c.Pending) }, []string{"pending"}},
+	"subs":    {func(c *connectionRow) float64 { return float64(c.Subscriptions) }, []string{"subs"}},
+	"rtt":     {func(c *connectionRow) float64 { return float64(c.rtt) }, []string{"rtt"}},
 }
 
 // Options are the flags of dunlin top.
 type Options struct {
-	Sort  string // the order of connections: a key of topOrders
+	Sort  string // the order of connections: a key of sortOrders
 	Limit int    // of connections
 	Every time.Duration
 	JSON  bool
@@ -43,7 +43,7 @@ type Options struct {
 
 // Check reports a flag that is out of range.
 func (o *Options) Check() error {
-	if topOrders[o.Sort].by == nil {
+	if sortOrders[o.Sort].by == nil {
 		return fmt.Errorf("cannot sort connections by %q, only by bytes, msgs, pending, subs or rtt", o.Sort)
 	}
 	if o.Every < 100*time.Millisecond || o.Limit < 0 {
@@ -53,11 +53,11 @@ func (o *Options) Check() error {
 }
 
 // Run keeps updating a terminal, or writes once to anything else.
-func Run(ctx context.Context, p *remote.Monitor, o *Options, stdout *os.File) error {
+func Run(ctx context.Context, monitor *remote.Monitor, o *Options, stdout *os.File) error {
 	live := logging.IsTerminal(stdout) && !o.JSON
-	var before *topSample
+	var before *sample
 	for {
-		now, err := takeSample(ctx, p, o)
+		now, err := takeSample(ctx, monitor, o)
 		switch {
 		case ctx.Err() != nil:
 			return nil
@@ -66,9 +66,9 @@ func Run(ctx context.Context, p *remote.Monitor, o *Options, stdout *os.File) er
 		case err != nil: // the server may be back soon
 			fmt.Fprintf(stdout, "\r\x1b[K%s", output.Printable(err.Error()))
 		case live:
-			fmt.Fprint(stdout, "\x1b[H\x1b[2J", now.since(before).text(o, output.InkFor(stdout)))
+			fmt.Fprint(stdout, "\x1b[H\x1b[2J", now.viewSince(before).formatText(o, output.InkFor(stdout)))
 		case before != nil:
-			return now.since(before).print(o, stdout)
+			return now.viewSince(before).print(o, stdout)
 		}
 		if err == nil {
 			before = now
@@ -80,12 +80,12 @@ func Run(ctx context.Context, p *remote.Monitor, o *Options, stdout *os.File) er
 	}
 }
 
-// topSample is what the servers report at one moment.
-type topSample struct {
+// sample is what the servers report at one moment.
+type sample struct {
 	at          time.Time
 	silent      []string
-	servers     []topCounts
-	connections map[connectionID]topClient
+	servers     []serverSample
+	connections map[connectionID]clientSample
 }
 
 type connectionID struct {
@@ -93,14 +93,14 @@ type connectionID struct {
 	cid    uint64
 }
 
-type topCounts struct {
+type serverSample struct {
 	ID, Name, Cluster string
 	Varz              sysapi.Varz
 	Healthz           struct{ Status, Error string }
-	Connz             struct{ Connections []topClient }
+	Connz             struct{ Connections []clientSample }
 }
 
-type topClient struct {
+type clientSample struct {
 	Cid      uint64
 	Name     string
 	IP       string
@@ -117,17 +117,17 @@ type topClient struct {
 	server   string
 }
 
-func takeSample(ctx context.Context, p *remote.Monitor, o *Options) (*topSample, error) {
+func takeSample(ctx context.Context, monitor *remote.Monitor, o *Options) (*sample, error) {
 	var all struct {
 		Silent  []string
-		Servers []topCounts
+		Servers []serverSample
 	}
-	if err := p.Get(ctx, "top", "ui/data/overview", nil, &all); err != nil {
+	if err := monitor.Get(ctx, "top", "ui/data/overview", nil, &all); err != nil {
 		return nil, err
 	}
-	s := &topSample{at: time.Now(), silent: all.Silent, servers: all.Servers, connections: map[connectionID]topClient{}}
-	for _, sort := range topOrders[o.Sort].sorts {
-		if err := p.Get(ctx, "top", "ui/data/connections", url.Values{"sort": {sort}}, &all); err != nil {
+	s := &sample{at: time.Now(), silent: all.Silent, servers: all.Servers, connections: map[connectionID]clientSample{}}
+	for _, sort := range sortOrders[o.Sort].sorts {
+		if err := monitor.Get(ctx, "top", "ui/data/connections", url.Values{"sort": {sort}}, &all); err != nil {
 			return nil, err
 		}
 		for _, server := range all.Servers {
@@ -144,8 +144,8 @@ func takeSample(ctx context.Context, p *remote.Monitor, o *Options) (*topSample,
 type View struct {
 	Time        time.Time        `json:"time"`
 	Silent      []string         `json:"silent"` // known servers that did not answer
-	Servers     []topServer      `json:"servers"`
-	Connections []*topConnection `json:"connections"`
+	Servers     []serverRow      `json:"servers"`
+	Connections []*connectionRow `json:"connections"`
 }
 
 // throughput is per second, and counts what the server receives as "in".
@@ -156,7 +156,7 @@ type throughput struct {
 	BytesOut float64 `json:"bytes_out"`
 }
 
-type topServer struct {
+type serverRow struct {
 	Name    string `json:"name"`
 	Cluster string `json:"cluster,omitempty"`
 	Fault   string `json:"fault,omitempty"`
@@ -169,7 +169,7 @@ type topServer struct {
 	Start         time.Time `json:"start"`
 }
 
-type topConnection struct {
+type connectionRow struct {
 	Server  string `json:"server"`
 	Cid     uint64 `json:"cid"`
 	Name    string `json:"name,omitempty"`
@@ -183,19 +183,19 @@ type topConnection struct {
 	rtt           time.Duration
 }
 
-// since calculates rates. For the first sample they are 0.
-func (s *topSample) since(before *topSample) *View {
-	v := &View{Time: s.at.UTC(), Silent: append([]string{}, s.silent...), Servers: []topServer{}, Connections: []*topConnection{}}
+// viewSince calculates the rates since an earlier sample. They are 0 if there is none.
+func (s *sample) viewSince(before *sample) *View {
+	v := &View{Time: s.at.UTC(), Silent: append([]string{}, s.silent...), Servers: []serverRow{}, Connections: []*connectionRow{}}
 	for _, now := range s.servers {
 		n := now.Varz
-		t := topServer{
+		t := serverRow{
 			Name: now.Name, Cluster: now.Cluster, Connections: n.Connections, Subscriptions: int(n.Subscriptions),
 			SlowConsumers: n.SlowConsumers, CPU: n.CPU, Memory: n.Mem, Start: n.Start,
 		}
 		if now.Healthz.Status != "ok" {
 			t.Fault = cmp.Or(now.Healthz.Error, "no answer about its health")
 		}
-		if i := before.find(now.ID); i >= 0 {
+		if i := before.serverIndex(now.ID); i >= 0 {
 			was := before.servers[i].Varz
 			each := remote.Rates(n.Now.Sub(was.Now))
 			t.MsgsIn, t.MsgsOut = each(n.InClientMsgs, was.InClientMsgs), each(n.OutClientMsgs, was.OutClientMsgs)
@@ -203,11 +203,11 @@ func (s *topSample) since(before *topSample) *View {
 		}
 		v.Servers = append(v.Servers, t)
 	}
-	slices.SortFunc(v.Servers, func(a, b topServer) int {
+	slices.SortFunc(v.Servers, func(a, b serverRow) int {
 		return cmp.Or(cmp.Compare(a.Cluster, b.Cluster), cmp.Compare(a.Name, b.Name))
 	})
 	for id, now := range s.connections {
-		c := &topConnection{
+		c := &connectionRow{
 			Server: now.server, Cid: now.Cid, Name: now.Name, Address: fmt.Sprintf("%s:%d", now.IP, now.Port), Account: now.Account,
 			User: now.User, Pending: now.Pending, Subscriptions: now.Subs, RTT: now.RTT,
 		}
@@ -224,17 +224,17 @@ func (s *topSample) since(before *topSample) *View {
 	return v
 }
 
-func (s *topSample) find(id string) int {
+func (s *sample) serverIndex(id string) int {
 	if s == nil {
 		return -1
 	}
-	return slices.IndexFunc(s.servers, func(c topCounts) bool { return c.ID == id })
+	return slices.IndexFunc(s.servers, func(c serverSample) bool { return c.ID == id })
 }
 
-// first keeps only the connections to show, in their order.
-func (v *View) first(o *Options) {
-	by := topOrders[o.Sort].by
-	slices.SortFunc(v.Connections, func(a, b *topConnection) int {
+// selectConnections keeps only the connections to show, in their order.
+func (v *View) selectConnections(o *Options) {
+	by := sortOrders[o.Sort].by
+	slices.SortFunc(v.Connections, func(a, b *connectionRow) int {
 		return cmp.Or(cmp.Compare(by(b), by(a)), cmp.Compare(a.Server, b.Server), cmp.Compare(a.Cid, b.Cid))
 	})
 	v.Connections = v.Connections[:min(len(v.Connections), o.Limit)]
@@ -242,15 +242,15 @@ func (v *View) first(o *Options) {
 
 func (v *View) print(o *Options, to io.Writer) error {
 	if !o.JSON {
-		_, err := io.WriteString(to, v.text(o, output.Ink{}))
+		_, err := io.WriteString(to, v.formatText(o, output.Ink{}))
 		return err
 	}
-	v.first(o)
+	v.selectConnections(o)
 	return output.WriteJSON(to, v)
 }
 
-func (v *View) text(o *Options, i output.Ink) string {
-	v.first(o)
+func (v *View) formatText(o *Options, i output.Ink) string {
+	v.selectConnections(o)
 	var b strings.Builder
 	var faults, drained []string
 	for _, name := range v.Silent {
@@ -297,12 +297,12 @@ func (v *View) text(o *Options, i output.Ink) string {
 	return b.String()
 }
 
-// writeColumns writes a table after a blank line. The first columns hold names, the others figures.
+// writeColumns writes a table after a blank line. The first columns hold names, the others numbers.
 func writeColumns(b *strings.Builder, i output.Ink, rows [][]string, names int) {
 	widths := make([]int, len(rows[0]))
 	for _, row := range rows {
 		for n := range row {
-			row[n] = cmp.Or(clip(output.Printable(row[n])), "-")
+			row[n] = cmp.Or(clipName(output.Printable(row[n])), "-")
 			widths[n] = max(widths[n], utf8.RuneCountInString(row[n]))
 		}
 	}
@@ -324,11 +324,11 @@ func writeColumns(b *strings.Builder, i output.Ink, rows [][]string, names int) 
 	}
 }
 
-// clip keeps a long name from pushing the other columns off the screen.
-func clip(name string) string {
-	const most = 24
-	if r := []rune(name); len(r) > most {
-		return string(r[:most-1]) + "…"
+// clipName keeps a long name from pushing the other columns off the screen.
+func clipName(name string) string {
+	const limit = 24
+	if r := []rune(name); len(r) > limit {
+		return string(r[:limit-1]) + "…"
 	}
 	return name
 }
