@@ -21,7 +21,7 @@ func TestCheckStore(t *testing.T) {
 			t.Parallel()
 			dir := t.TempDir()
 			unpack(t, pack, dir)
-			text, err := checkStore(t, "--json", dir)
+			text, err := runCommand(t, "check-store", "--json", dir)
 			if err != nil {
 				t.Fatal(err, text)
 			}
@@ -39,7 +39,7 @@ func TestCheckStore(t *testing.T) {
 			if err := os.Truncate(files[0], 30); err != nil {
 				t.Fatal(err)
 			}
-			text, err = checkStore(t, dir)
+			text, err = runCommand(t, "check-store", dir)
 			if err == nil || !strings.Contains(text, files[0]) {
 				t.Errorf("a checkpoint that was cut off: %v\n%s", err, text)
 			}
@@ -62,25 +62,14 @@ func TestRepairStore(t *testing.T) {
 	if err := os.Truncate(segments[0], 30); err != nil {
 		t.Fatal(err)
 	}
-	if text, err := checkStore(t, dir); err == nil || !strings.Contains(text, segments[0]+" is damaged") {
+	if text, err := runCommand(t, "check-store", dir); err == nil || !strings.Contains(text, segments[0]+" is damaged") {
 		t.Errorf("damaged: %v\n%s", err, text)
 	}
-	text, err := checkStore(t, "--repair", dir)
+	text, err := runCommand(t, "check-store", "--repair", dir)
 	if err != nil || !strings.Contains(text, " lost; ") || !strings.Contains(text, segments[0]+".damaged is a damaged file") {
 		t.Errorf("repaired: %v\n%s", err, text)
 	}
-	if text, err := checkStore(t, dir); err != nil || strings.Contains(text, "lost") {
+	if text, err := runCommand(t, "check-store", dir); err != nil || strings.Contains(text, "lost") {
 		t.Errorf("afterwards: %v\n%s", err, text)
 	}
-}
-
-func checkStore(t *testing.T, args ...string) (string, error) {
-	t.Helper()
-	out, err := os.Create(filepath.Join(t.TempDir(), "out"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer out.Close()
-	failed := runCheckStore(args, nil, out, out)
-	return content(t, out.Name()), failed
 }

@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 	"flag"
+	"os"
 	"reflect"
 	"slices"
 	"strings"
@@ -17,7 +18,14 @@ import (
 	"dunlin/internal/ops/migrate"
 	"dunlin/internal/ops/top"
 	"dunlin/internal/proto/sysapi"
+	"dunlin/internal/testkit"
 )
+
+// runCommand runs a command in this process, and returns what it has printed.
+func runCommand(t *testing.T, name string, args ...string) (string, error) {
+	t.Helper()
+	return testkit.Output(t, func(out *os.File) error { return dispatch(append([]string{name}, args...), out, out) })
+}
 
 // TestHelpOfCommands: the help of each command lists exactly the flags that it accepts.
 func TestHelpOfCommands(t *testing.T) {

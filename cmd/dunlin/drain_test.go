@@ -5,8 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"net"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -14,21 +12,6 @@ import (
 	"dunlin/internal/ops/drain"
 	"dunlin/internal/testkit"
 )
-
-func runDrained(t *testing.T, args ...string) (string, error) {
-	t.Helper()
-	out, err := os.Create(filepath.Join(t.TempDir(), "out"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer out.Close()
-	failed := dispatch(append([]string{"drain"}, args...), out, out)
-	text, err := os.ReadFile(out.Name())
-	if err != nil {
-		t.Fatal(err)
-	}
-	return string(text), failed
-}
 
 // greetsAs reports whether the server with an ID accepts clients at a URL. A successful dial does not prove that: once
 // a server has closed its port, a parallel test may be given the same one.
@@ -64,13 +47,13 @@ func TestDrain(t *testing.T) {
 	if !greetsAs(nodes[1].clients, id) {
 		t.Fatal("n2 does not accept clients before it is drained")
 	}
-	if text, err := runDrained(t, "--server", url(nodes[0]), "n2"); err != nil || !strings.HasSuffix(text, "n2 has no clients left and leads no replicated streams. You can stop it now.\n") {
+	if text, err := runCommand(t, "drain", "--server", url(nodes[0]), "n2"); err != nil || !strings.HasSuffix(text, "n2 has no clients left and leads no replicated streams. You can stop it now.\n") {
 		t.Errorf("%v: %s", err, text)
 	}
 	if greetsAs(nodes[1].clients, id) {
 		t.Error("n2 still accepts clients")
 	}
-	text, err := runDrained(t, "n2", "--json", "--server", url(nodes[0]))
+	text, err := runCommand(t, "drain", "n2", "--json", "--server", url(nodes[0]))
 	var last drain.Report
 	if err != nil || json.Unmarshal([]byte(text), &last) != nil || last.Server != "n2" || !last.Done {
 		t.Errorf("%v: %s", err, text)
@@ -80,7 +63,7 @@ func TestDrain(t *testing.T) {
 		{url(nodes[0]), "n1", "is connected to"},
 		{nodes[0].clients, "n3", "the user must be one of the system account"},
 	} {
-		if text, err := runDrained(t, "--server", c.at, c.name); err == nil || !strings.Contains(err.Error(), c.want) {
+		if text, err := runCommand(t, "drain", "--server", c.at, c.name); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("drain %s: %v, want %q\n%s", c.name, err, c.want, text)
 		}
 	}

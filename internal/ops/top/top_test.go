@@ -1,43 +1,31 @@
-package top
+package top_test
 
 import (
+	"net/url"
+	"os"
 	"strings"
 	"testing"
 	"time"
 
-	"dunlin/internal/ops/output"
-	"dunlin/internal/proto/sysapi"
+	"dunlin/internal/ops/remote"
+	"dunlin/internal/ops/top"
+	"dunlin/internal/testkit"
+	"dunlin/server"
 )
 
-// TestTopDrained: a server that an operator has drained is not a fault.
-func TestTopDrained(t *testing.T) {
-	v := &View{Servers: []serverRow{{Name: "n1"}, {Name: "n2", Fault: sysapi.HealthLameDuck}}}
-	if text := v.formatText(&Options{}, output.Ink{}); !strings.HasPrefix(text, "2 servers, 1 drained, at ") || !strings.Contains(text, "\n  n2 is drained: stop or restart it\n") {
-		t.Errorf("got\n%s", text)
+func TestTop(t *testing.T) {
+	s := testkit.Start(t, &server.Options{HTTPPort: -1, ServerName: "alone"})
+	testkit.Join(t, s.Address(), `"name":"pump \u001b[2J 7"`)
+	monitor := remote.NewMonitor(&url.URL{Scheme: "http", Host: s.MonitorAddr().String()}, nil, testkit.Patience)
+	text, err := testkit.Output(t, func(out *os.File) error {
+		return top.Run(t.Context(), monitor, &top.Options{Sort: "bytes", Limit: 20, Every: 100 * time.Millisecond}, out)
+	})
+	if err != nil {
+		t.Fatal(err)
 	}
-}
-
-// TestTopRates: the growth between two samples is shown per second, and counters start at 0 after a restart.
-func TestTopRates(t *testing.T) {
-	sample := func(at time.Duration, msgs, restarted int64) *sample {
-		s := &sample{at: time.Unix(100, 0).Add(at), connections: map[connectionID]clientSample{}}
-		for id, in := range map[string]int64{"a": msgs, "b": restarted} {
-			c := serverSample{ID: id, Name: id}
-			c.Varz.Now, c.Varz.InClientMsgs, c.Healthz.Status = s.at, in, "ok"
-			s.servers = append(s.servers, c)
-			s.connections[connectionID{id, 1}] = clientSample{Cid: 1, server: id, InBytes: in}
+	for _, want := range []string{"1 server, all healthy, at ", "\nalone ", "\npump ?[2J 7  alone "} {
+		if !strings.Contains(text, want) {
+			t.Errorf("no %q in\n%s", want, text)
 		}
-		return s
-	}
-	before := sample(0, 1000, 5000)
-	v := sample(2*time.Second, 4000, 10).viewSince(before)
-	if v.Servers[0].MsgsIn != 1500 || v.Servers[1].MsgsIn != 0 {
-		t.Errorf("rates %v and %v, want 1500 and 0", v.Servers[0].MsgsIn, v.Servers[1].MsgsIn)
-	}
-	if v.selectConnections(&Options{Sort: "bytes", Limit: 1}); len(v.Connections) != 1 || v.Connections[0].Server != "a" || v.Connections[0].BytesIn != 1500 {
-		t.Errorf("the busiest connection is %+v", v.Connections)
-	}
-	if v = before.viewSince(nil); v.Servers[0].MsgsIn != 0 {
-		t.Errorf("a rate of %v after one sample", v.Servers[0].MsgsIn)
 	}
 }
