@@ -121,10 +121,11 @@ func takeSample(ctx context.Context, monitor *remote.Monitor, o *Options) (*samp
 	}
 	s := &sample{at: time.Now(), silent: all.Silent, servers: all.Servers, connections: map[connectionID]clientSample{}}
 	for _, sort := range sortOrders[o.Sort].sorts {
-		if err := monitor.Get(ctx, "top", "ui/data/connections", url.Values{"sort": {sort}}, &all); err != nil {
+		var page struct{ Servers []serverSample } // a new one each time: decoding keeps the fields that a response lacks
+		if err := monitor.Get(ctx, "top", "ui/data/connections", url.Values{"sort": {sort}}, &page); err != nil {
 			return nil, err
 		}
-		for _, server := range all.Servers {
+		for _, server := range page.Servers {
 			for _, c := range server.Connz.Connections {
 				c.server = server.Name
 				s.connections[connectionID{server.ID, c.Cid}] = c
