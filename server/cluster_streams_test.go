@@ -20,7 +20,7 @@ func TestClusterSubscribesToAConsumerLater(t *testing.T) {
 		}
 	})
 	n.settled(t, defaultRoutes)
-	ctx, js := t.Context(), streamsOf(t, n[0])
+	ctx, js := t.Context(), testkit.JetStream(t, n[0])
 	var stream jetstream.Stream
 	testkit.Eventually(t, "the only server with streams leads", func() (ok bool) {
 		var err error
@@ -28,20 +28,20 @@ func TestClusterSubscribesToAConsumerLater(t *testing.T) {
 		return err == nil
 	})
 	push := jetstream.ConsumerConfig{Durable: "c", DeliverSubject: "to.me", AckPolicy: jetstream.AckNonePolicy}
-	consumer := must[jetstream.PushConsumer](t)(stream.CreatePushConsumer(ctx, push))
-	other := must[*nats.Conn](t)(nats.Connect(n[1].ClientURL()))
+	consumer := testkit.Must[jetstream.PushConsumer](t)(stream.CreatePushConsumer(ctx, push))
+	other := testkit.Must[*nats.Conn](t)(nats.Connect(n[1].ClientURL()))
 	defer other.Close()
 	for _, text := range []string{"first", "second"} {
-		must[*jetstream.PubAck](t)(js.Publish(ctx, "s", []byte(text)))
-		sub := must[*nats.Subscription](t)(other.SubscribeSync("to.me"))
-		if m := must[*nats.Msg](t)(sub.NextMsg(testkit.Patience)); string(m.Data) != text {
+		testkit.Must[*jetstream.PubAck](t)(js.Publish(ctx, "s", []byte(text)))
+		sub := testkit.Must[*nats.Subscription](t)(other.SubscribeSync("to.me"))
+		if m := testkit.Must[*nats.Msg](t)(sub.NextMsg(testkit.Patience)); string(m.Data) != text {
 			t.Errorf("the client got %q, not %q", m.Data, text)
 		}
 		if err := sub.Unsubscribe(); err != nil {
 			t.Fatal(err)
 		}
 		testkit.Eventually(t, "the consumer has nobody to deliver to", func() bool {
-			return !must[*jetstream.ConsumerInfo](t)(consumer.Info(ctx)).PushBound
+			return !testkit.Must[*jetstream.ConsumerInfo](t)(consumer.Info(ctx)).PushBound
 		})
 	}
 }

@@ -15,54 +15,35 @@ import (
 	"dunlin/internal/ops/config"
 	"dunlin/internal/proto/sysapi"
 	"dunlin/internal/testkit"
+	"dunlin/internal/testkit/topo"
 	"dunlin/server"
 )
 
-// nodes are the servers of one cluster. All except the first know only the first.
-type nodes []*testkit.Server
+// nodes are the servers of one cluster, with short names for what topo.Cluster does.
+type nodes topo.Cluster
 
-// form starts n servers. change may modify the options of the i-th.
+const defaultRoutes = topo.DefaultRoutes
+
 func form(t *testing.T, n int, change func(i int, o *server.Options)) nodes {
 	t.Helper()
-	return formLogging(t, n, slog.LevelDebug, change)
+	return nodes(topo.StartCluster(t, n, change))
 }
 
 func formLogging(t *testing.T, n int, level slog.Level, change func(i int, o *server.Options)) nodes {
 	t.Helper()
-	var list nodes
-	for i := range n {
-		list = append(list, list.start(t, i, level, change))
-	}
-	return list
+	return nodes(topo.StartClusterLogging(t, n, level, change))
 }
 
-// start starts the i-th server, which dials the first.
 func (n nodes) start(t *testing.T, i int, level slog.Level, change func(i int, o *server.Options)) *testkit.Server {
 	t.Helper()
-	o := &server.Options{ServerName: fmt.Sprint("n", i), HTTPHost: "127.0.0.1", HTTPPort: -1}
-	o.Cluster = config.Cluster{Name: "C", Host: "127.0.0.1", Port: -1, Compression: config.Compression{Mode: config.CompressionOff}}
-	if i > 0 {
-		o.Cluster.Routes = n.seed()
-	}
-	if change != nil {
-		change(i, o)
-	}
-	return testkit.StartLogging(t, o, level)
+	return topo.Cluster(n).Start(t, i, level, change)
 }
 
-// seed returns the configured route to the first server.
-func (n nodes) seed() []*url.URL {
-	return []*url.URL{{Scheme: "nats-route", Host: n[0].ClusterAddr().String()}}
-}
+func (n nodes) seed() []*url.URL { return topo.Cluster(n).Seed() }
 
-// settled waits until each server has this many routes to each other one.
 func (n nodes) settled(t *testing.T, each int) {
 	t.Helper()
-	for _, s := range n {
-		testkit.Eventually(t, fmt.Sprintf("%s has %d routes to each of %d other servers", s.Name(), each, len(n)-1), func() bool {
-			return s.NumRoutes() == each*(len(n)-1)
-		})
-	}
+	topo.Cluster(n).WaitForRoutes(t, each)
 }
 
 // knows waits until s knows about this many subscriptions on other servers, not counting those of the servers
@@ -88,9 +69,6 @@ func routesOf(t *testing.T, s *testkit.Server) []sysapi.RouteInfo {
 	s.Page(t, "/routez", &page)
 	return page.Routes
 }
-
-// defaultRoutes is the number of connections between two servers: a pool of three and one for the system account.
-const defaultRoutes = 4
 
 func TestClusterPlainMessages(t *testing.T) {
 	n := form(t, 3, nil)

@@ -2,15 +2,12 @@ package server_test
 
 import (
 	"fmt"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/nats-io/nats.go"
 
 	"dunlin/internal/testkit"
-	"dunlin/server"
 )
 
 // Account A reaches the API under other names, too. User ann may use streams, and publish below "mine".
@@ -39,47 +36,28 @@ const controlAccounts = `accounts {
 system_account: SYS
 `
 
-// serverWith starts a server from the text of a configuration file.
-func serverWith(t *testing.T, name, conf string) *testkit.Server {
-	t.Helper()
-	file := filepath.Join(t.TempDir(), "server.conf")
-	conf = fmt.Sprintf("server_name: %s\nserver_tags: [%[1]s]\nlisten: \"127.0.0.1:-1\"\n%s", name, conf)
-	if err := os.WriteFile(file, []byte(conf), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	opts, err := server.LoadOptions(file)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return testkit.Start(t, opts)
-}
-
-func jetStreamBlock(t *testing.T) string {
-	return fmt.Sprintf("jetstream { store_dir: %q }\n", t.TempDir())
-}
-
 // inEachTopology runs test with the server that has the stream S, and with another one that is connected to it.
 func inEachTopology(t *testing.T, test func(t *testing.T, home, other *testkit.Server)) {
 	const anyPort = `listen: "127.0.0.1:-1"`
 	for name, start := range map[string]func(t *testing.T) (home, other *testkit.Server){
 		"one server": func(t *testing.T) (home, other *testkit.Server) {
-			home = serverWith(t, "home", controlAccounts+jetStreamBlock(t))
+			home = testkit.StartFromConfig(t, "home", controlAccounts+testkit.JetStreamBlock(t))
 			return home, home
 		},
 		"route": func(t *testing.T) (home, other *testkit.Server) {
 			const block = "cluster { name: C, " + anyPort + ", routes: [%s] }"
-			home = serverWith(t, "home", controlAccounts+jetStreamBlock(t)+fmt.Sprintf(block, ""))
-			return home, serverWith(t, "other", controlAccounts+jetStreamBlock(t)+fmt.Sprintf(block, `"nats://`+home.ClusterAddr().String()+`"`))
+			home = testkit.StartFromConfig(t, "home", controlAccounts+testkit.JetStreamBlock(t)+fmt.Sprintf(block, ""))
+			return home, testkit.StartFromConfig(t, "other", controlAccounts+testkit.JetStreamBlock(t)+fmt.Sprintf(block, `"nats://`+home.ClusterAddr().String()+`"`))
 		},
 		"gateway": func(t *testing.T) (home, other *testkit.Server) {
 			const block = "gateway { name: %s, " + anyPort + ", gateways: [%s] }"
-			home = serverWith(t, "home", controlAccounts+jetStreamBlock(t)+fmt.Sprintf(block, "H", ""))
+			home = testkit.StartFromConfig(t, "home", controlAccounts+testkit.JetStreamBlock(t)+fmt.Sprintf(block, "H", ""))
 			remote := fmt.Sprintf(`{name: H, url: "nats://%s"}`, home.GatewayAddr())
-			return home, serverWith(t, "other", controlAccounts+jetStreamBlock(t)+fmt.Sprintf(block, "O", remote))
+			return home, testkit.StartFromConfig(t, "other", controlAccounts+testkit.JetStreamBlock(t)+fmt.Sprintf(block, "O", remote))
 		},
 		"leaf node": func(t *testing.T) (home, other *testkit.Server) { // only the hub knows the mappings and imports
-			other = serverWith(t, "other", controlAccounts+"leafnodes { "+anyPort+" }")
-			return serverWith(t, "home", jetStreamBlock(t)+fmt.Sprintf(`leafnodes { remotes: [{url: "nats://a:a@%s"}] }`, other.LeafNodeAddr())), other
+			other = testkit.StartFromConfig(t, "other", controlAccounts+"leafnodes { "+anyPort+" }")
+			return testkit.StartFromConfig(t, "home", testkit.JetStreamBlock(t)+fmt.Sprintf(`leafnodes { remotes: [{url: "nats://a:a@%s"}] }`, other.LeafNodeAddr())), other
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -94,7 +72,7 @@ func inEachTopology(t *testing.T, test func(t *testing.T, home, other *testkit.S
 // createStreamS creates the stream S on the server "home", with one message, and waits until it is usable through s.
 func createStreamS(t *testing.T, s *testkit.Server) {
 	t.Helper()
-	nc := connect(t, s, "a")
+	nc := testkit.ConnectAs(t, s, "a")
 	succeeds := func(subj, body string) func() bool {
 		return func() bool {
 			m, err := nc.Request(subj, []byte(body), testkit.Patience/10)
@@ -189,9 +167,9 @@ func TestNothingPublishedForAUserIsARequest(t *testing.T) {
 		reached := make(chan *nats.Msg, 1000)
 		var spies []*nats.Conn
 		for _, user := range []string{"a", "b", "c"} {
-			nc := connect(t, other, user)
+			nc := testkit.ConnectAs(t, other, user)
 			for _, subj := range direct {
-				must[*nats.Subscription](t)(nc.ChanSubscribe(subj, reached))
+				testkit.Must[*nats.Subscription](t)(nc.ChanSubscribe(subj, reached))
 			}
 			spies = append(spies, nc)
 		}
@@ -208,7 +186,7 @@ func TestNothingPublishedForAUserIsARequest(t *testing.T) {
 			for _, to := range append(direct, "mapped."+call, "imported."+call, "exported."+call) {
 				way(u, to)
 			}
-			ordinary := must[*nats.Subscription](t)(u.nc.SubscribeSync(nats.NewInbox()))
+			ordinary := testkit.Must[*nats.Subscription](t)(u.nc.SubscribeSync(nats.NewInbox()))
 			way(u, ordinary.Subject)
 			if _, err := ordinary.NextMsg(testkit.Patience); err != nil {
 				t.Errorf("%s: nothing arrives at an inbox: %v", name, err)

@@ -32,7 +32,7 @@ const deadLetterDenied = "permissions violation"
 func TestDeadLetterNeedsPublishPermission(t *testing.T) {
 	t.Parallel()
 	inEachTopology(t, func(t *testing.T, _, other *testkit.Server) {
-		boss, ann := connect(t, other, "a"), connect(t, other, "ann")
+		boss, ann := testkit.ConnectAs(t, other, "a"), testkit.ConnectAs(t, other, "ann")
 		for _, kind := range []struct {
 			create, update string
 			config         func(name, to, description string) string
@@ -53,7 +53,7 @@ func TestDeadLetterNeedsPublishPermission(t *testing.T) {
 		}
 		wantRefusal(t, ann, "$JS.API.STREAM.RESTORE.y", `{"config":`+streamWithDeadLetter("y", "theirs", "")+`}`, deadLetterDenied)
 		// A user of another account may publish nothing here.
-		stranger := connect(t, other, "c")
+		stranger := testkit.ConnectAs(t, other, "c")
 		wantRefusal(t, stranger, "A.API.CONSUMER.CREATE.S.y", consumerWithDeadLetter("y", "theirs", ""), deadLetterDenied)
 		wantRefusal(t, stranger, "A.API.CONSUMER.CREATE.S.y", consumerWithDeadLetter("y", "", ""), "")
 	})
@@ -62,10 +62,10 @@ func TestDeadLetterNeedsPublishPermission(t *testing.T) {
 // TestDeadLetterNeedsPermissionOfLeafNode: the hub does not know the users of a leaf node, only what it may send.
 func TestDeadLetterNeedsPermissionOfLeafNode(t *testing.T) {
 	t.Parallel()
-	home := serverWith(t, "home", controlAccounts+jetStreamBlock(t)+`leafnodes { listen: "127.0.0.1:-1" }`)
-	edge := serverWith(t, "edge", fmt.Sprintf(`leafnodes { remotes: [{url: "nats://site:site@%s"}] }`, home.LeafNodeAddr()))
+	home := testkit.StartFromConfig(t, "home", controlAccounts+testkit.JetStreamBlock(t)+`leafnodes { listen: "127.0.0.1:-1" }`)
+	edge := testkit.StartFromConfig(t, "edge", fmt.Sprintf(`leafnodes { remotes: [{url: "nats://site:site@%s"}] }`, home.LeafNodeAddr()))
 	createStreamS(t, edge)
-	nc := connect(t, edge, "a")
+	nc := testkit.ConnectAs(t, edge, "a")
 	wantRefusal(t, nc, "$JS.API.CONSUMER.CREATE.S.x", consumerWithDeadLetter("x", "secret.dead", ""), deadLetterDenied)
 	wantRefusal(t, nc, "$JS.API.CONSUMER.CREATE.S.x", consumerWithDeadLetter("x", "open.dead", ""), "")
 }
@@ -73,7 +73,7 @@ func TestDeadLetterNeedsPermissionOfLeafNode(t *testing.T) {
 // TestDeadLetterIsCheckedInEachRequest: consecutive messages to one subject usually skip the checks.
 func TestDeadLetterIsCheckedInEachRequest(t *testing.T) {
 	t.Parallel()
-	s := serverWith(t, "home", controlAccounts+jetStreamBlock(t))
+	s := testkit.StartFromConfig(t, "home", controlAccounts+testkit.JetStreamBlock(t))
 	createStreamS(t, s)
 	ann := testkit.Join(t, s.Address(), `"user":"ann","pass":"ann"`)
 	var requests string
@@ -83,5 +83,5 @@ func TestDeadLetterIsCheckedInEachRequest(t *testing.T) {
 	}
 	ann.Send("%s", requests)
 	ann.Sync()
-	wantRefusal(t, connect(t, s, "ann"), "$JS.API.CONSUMER.CREATE.S.x", consumerWithDeadLetter("x", "theirs", ""), deadLetterDenied)
+	wantRefusal(t, testkit.ConnectAs(t, s, "ann"), "$JS.API.CONSUMER.CREATE.S.x", consumerWithDeadLetter("x", "theirs", ""), deadLetterDenied)
 }

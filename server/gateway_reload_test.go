@@ -7,6 +7,7 @@ import (
 
 	"dunlin/internal/base/tlsconf"
 	"dunlin/internal/testkit"
+	"dunlin/internal/testkit/topo"
 	"dunlin/server"
 )
 
@@ -22,14 +23,14 @@ func TestGatewayCertificatesRenewed(t *testing.T) {
 	}
 	before, after := files(old), files(next)
 	var opts []*server.Options
-	u := unite(t, 2, 1, func(_, _ int, o *server.Options) {
+	u := topo.StartSupercluster(t, 2, 1, func(_, _ int, o *server.Options) {
 		o.Gateway.TLS = before
 		if o.Gateway.Remotes != nil {
 			o.Gateway.Remotes[0].TLS = before
 		}
 		opts = append(opts, o)
 	})
-	u.settled(t)
+	u.WaitForGateways(t)
 	a, b := testkit.Join(t, u[0][0].Address(), ""), testkit.Join(t, u[1][0].Address(), "")
 	crossGateway(t, a, b)
 	for from, to := range map[string]string{after.CertFile: before.CertFile, after.KeyFile: before.KeyFile, after.CAFile: before.CAFile} {
@@ -47,8 +48,8 @@ func TestGatewayCertificatesRenewed(t *testing.T) {
 	}
 	u[1][0].Log.Wait(t, `Reloaded: the tls of gateway "A" has a new certificate`)
 	crossGateway(t, a, b)
-	u = u.grown(t, 1, func(_, _ int, o *server.Options) { o.Gateway.TLS = after })
-	u.settled(t)
+	u = u.Grow(t, 1, func(_, _ int, o *server.Options) { o.Gateway.TLS = after })
+	u.WaitForGateways(t)
 	c := testkit.Join(t, u[2][0].Address(), "")
 	for _, other := range []*testkit.Client{a, b} {
 		crossGateway(t, other, c)

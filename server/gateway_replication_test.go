@@ -8,11 +8,12 @@ import (
 	"dunlin/internal/base/tlsconf"
 	"dunlin/internal/ops/config"
 	"dunlin/internal/testkit"
+	"dunlin/internal/testkit/topo"
 	"dunlin/server"
 )
 
 // everywhere makes all servers of all clusters take part, and waits until they are connected.
-func (u union) everywhere(t *testing.T) (list []*replica) {
+func everywhere(t *testing.T, u topo.Supercluster) (list []*replica) {
 	t.Helper()
 	for _, n := range u {
 		for _, s := range n {
@@ -26,9 +27,9 @@ func (u union) everywhere(t *testing.T) (list []*replica) {
 // TestReplicationAcrossClusters: each server sends frames to each server of three clusters, in order. These connections
 // do not count as gateways.
 func TestReplicationAcrossClusters(t *testing.T) {
-	u := unite(t, 3, 2, nil)
-	list := u.everywhere(t)
-	u.settled(t)
+	u := topo.StartSupercluster(t, 3, 2, nil)
+	list := everywhere(t, u)
+	u.WaitForGateways(t)
 	sizes := []int{1, 3 << 20, 1, 300 << 10, 100}
 	for _, from := range list {
 		for _, to := range list {
@@ -69,7 +70,7 @@ func TestReplicationOverAnyGateway(t *testing.T) {
 		"compression": func(g *config.Gateway) { g.Compression.Mode = config.CompressionFast },
 	} {
 		t.Run(name, func(t *testing.T) {
-			list := unite(t, 2, 1, func(_, _ int, o *server.Options) { change(&o.Gateway) }).everywhere(t)
+			list := everywhere(t, topo.StartSupercluster(t, 2, 1, func(_, _ int, o *server.Options) { change(&o.Gateway) }))
 			for i, r := range list {
 				other := list[1-i]
 				if !other.net.Send(r.node, 1, pattern(1<<20, i)) {
@@ -88,13 +89,13 @@ func TestReplicationOverAnyGateway(t *testing.T) {
 // once it has returned with another address.
 func TestReplicationOfAnotherClusterRestarts(t *testing.T) {
 	t.Parallel()
-	u := unite(t, 2, 2, nil)
-	list := u.everywhere(t)
+	u := topo.StartSupercluster(t, 2, 2, nil)
+	list := everywhere(t, u)
 	u[1][1].Shutdown()
 	for _, r := range list[:3] {
 		testkit.Eventually(t, r.Name()+" notices the end", func() bool { return len(r.net.Peers()) == 2 })
 	}
-	u[1][1] = u[1].start(t, 1, slog.LevelDebug, u.member(1, 2, nil))
+	u[1][1] = u[1].Start(t, 1, slog.LevelDebug, u.Member(1, 2, nil))
 	list[3] = replicate(u[1][1], 4)
 	seeEachOther(t, list)
 }

@@ -10,6 +10,7 @@ import (
 	"dunlin/internal/engine/authn"
 	"dunlin/internal/ops/config"
 	"dunlin/internal/testkit"
+	"dunlin/internal/testkit/topo"
 	"dunlin/server"
 )
 
@@ -46,7 +47,7 @@ func TestGatewayShapes(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			const accounts = 5
-			u := unite(t, 2, 1, func(c, i int, o *server.Options) {
+			u := topo.StartSupercluster(t, 2, 1, func(c, i int, o *server.Options) {
 				for n := range accounts {
 					name := fmt.Sprint("acc", n)
 					o.Accounts = append(o.Accounts, &config.Account{Name: name})
@@ -56,7 +57,7 @@ func TestGatewayShapes(t *testing.T) {
 					change(c, i, o)
 				}
 			})
-			u.settled(t)
+			u.WaitForGateways(t)
 			for n := range accounts {
 				login := fmt.Sprintf(`"user":"acc%d","pass":"p"`, n)
 				a, b := testkit.Join(t, u[0][0].Address(), login), testkit.Join(t, u[1][0].Address(), login)

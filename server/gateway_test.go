@@ -1,68 +1,18 @@
 package server_test
 
 import (
-	"fmt"
-	"log/slog"
-	"net/url"
 	"testing"
 
-	"dunlin/internal/ops/config"
 	"dunlin/internal/proto/sysapi"
 	"dunlin/internal/testkit"
+	"dunlin/internal/testkit/topo"
 	"dunlin/server"
 )
 
-// union contains clusters connected by gateways. Each knows only the first one.
-type union []nodes
-
-// unite starts clusters of size servers, called A, B and so on. change may modify the options of server i in cluster c.
-func unite(t *testing.T, clusters, size int, change func(c, i int, o *server.Options)) union {
-	t.Helper()
-	var all union
-	for range clusters {
-		all = all.grown(t, size, change)
-	}
-	return all
-}
-
-// grown returns u with another cluster.
-func (u union) grown(t *testing.T, size int, change func(c, i int, o *server.Options)) union {
-	t.Helper()
-	return append(u, formLogging(t, size, slog.LevelDebug, u.member(len(u), size, change)))
-}
-
-// member sets the options of servers in cluster c.
-func (u union) member(c, size int, change func(c, i int, o *server.Options)) func(i int, o *server.Options) {
-	name := string(rune('A' + c))
-	return func(i int, o *server.Options) {
-		o.ServerName, o.Cluster.Name = fmt.Sprint(name, i), name
-		if size == 1 {
-			o.Cluster = config.Cluster{}
-		}
-		o.Gateway = config.Gateway{Name: name, Host: "127.0.0.1", Port: -1}
-		if c > 0 {
-			o.Gateway.Remotes = []*config.RemoteGateway{{Name: "A", URLs: []*url.URL{{Scheme: "nats", Host: u[0][0].GatewayAddr().String()}}}}
-		}
-		if change != nil {
-			change(c, i, o)
-		}
-	}
-}
-
-// settled waits until each server is connected to each other cluster.
-func (u union) settled(t *testing.T) {
-	t.Helper()
-	for _, n := range u {
-		for _, s := range n {
-			testkit.Eventually(t, s.Name()+" is connected to all other clusters", func() bool { return s.NumOutboundGateways() == len(u)-1 })
-		}
-	}
-}
-
 // TestGatewayMessages sends a message and a request between two clusters of one server each.
 func TestGatewayMessages(t *testing.T) {
-	u := unite(t, 2, 1, nil)
-	u.settled(t)
+	u := topo.StartSupercluster(t, 2, 1, nil)
+	u.WaitForGateways(t)
 	a, b := testkit.Join(t, u[0][0].Address(), ""), testkit.Join(t, u[1][0].Address(), "")
 	b.Send("SUB svc 1\r\n")
 	b.Sync()
@@ -75,8 +25,8 @@ func TestGatewayMessages(t *testing.T) {
 
 // TestGatewayz checks what monitoring reports about other clusters.
 func TestGatewayz(t *testing.T) {
-	u := unite(t, 2, 1, func(_, _ int, o *server.Options) { o.HTTPHost, o.HTTPPort = "127.0.0.1", -1 })
-	u.settled(t)
+	u := topo.StartSupercluster(t, 2, 1, func(_, _ int, o *server.Options) { o.HTTPHost, o.HTTPPort = "127.0.0.1", -1 })
+	u.WaitForGateways(t)
 	b := testkit.Join(t, u[1][0].Address(), "")
 	b.Send("SUB a 1\r\nSUB q g 2\r\n")
 	b.Sync()

@@ -11,6 +11,7 @@ import (
 	"dunlin/internal/ops/config"
 	"dunlin/internal/proto/sysapi"
 	"dunlin/internal/testkit"
+	"dunlin/internal/testkit/topo"
 	"dunlin/server"
 )
 
@@ -40,7 +41,7 @@ func (n nodes) announced(t *testing.T) {
 // Messages for queue groups stay in the hub while there is a member.
 func TestLeafOfCluster(t *testing.T) {
 	h := hubs(t, 2, nil)
-	l := leafOf(t, "L", nil, h[0])
+	l := topo.StartLeaf(t, "L", nil, h[0])
 	edge, near, far := testkit.Join(t, l.Address(), ""), testkit.Join(t, h[0].Address(), ""), testkit.Join(t, h[1].Address(), "")
 	for i, s := range h {
 		converse(t, testkit.Join(t, l.Address(), ""), testkit.Join(t, s.Address(), ""), fmt.Sprint("up", i))
@@ -66,21 +67,21 @@ func TestLeafOfCluster(t *testing.T) {
 // That must not be taken for a loop. The leaf node has learned the other server's address from the hub.
 func TestLeafMoves(t *testing.T) {
 	t.Parallel()
-	path := newRelay(t)
+	path := topo.NewRelay(t)
 	h := form(t, 2, func(i int, o *server.Options) {
 		if o.LeafNodes.Host, o.LeafNodes.Port = "127.0.0.1", -1; i == 0 {
 			o.LeafNodes.Advertise = path.Addr().String()
 		}
 	})
-	path.aim(h[0].LeafNodeAddr())
+	path.Aim(h[0].LeafNodeAddr())
 	h.announced(t)
-	l := leafOf(t, "L", func(o *server.Options) {
+	l := topo.StartLeaf(t, "L", func(o *server.Options) {
 		o.LeafNodes.Remotes = []*config.RemoteLeaf{{URLs: []*url.URL{{Scheme: "nats-leaf", Host: path.Addr().String()}}}}
 	})
 	testkit.Eventually(t, "it is connected", func() bool { return h[0].NumLeafNodes() == 1 })
 	down, up := testkit.Join(t, l.Address(), ""), testkit.Join(t, h[1].Address(), "")
 	converse(t, up, down, "before")
-	path.loseNear() // the hub does not notice
+	path.LoseDialers() // the hub does not notice
 	testkit.Eventually(t, "it is connected to the other server", func() bool { return h[1].NumLeafNodes() == 1 })
 	converse(t, testkit.Join(t, h[1].Address(), ""), testkit.Join(t, l.Address(), ""), "after")
 	converse(t, testkit.Join(t, l.Address(), ""), testkit.Join(t, h[1].Address(), ""), "too")
@@ -104,7 +105,7 @@ func TestLeafIsolation(t *testing.T) {
 					c.edge(o)
 				}
 			}
-			one, two, three := leafOf(t, "L1", watched, h[0]), leafOf(t, "L2", nil, h[0]), leafOf(t, "L3", nil, h[1])
+			one, two, three := topo.StartLeaf(t, "L1", watched, h[0]), topo.StartLeaf(t, "L2", nil, h[0]), topo.StartLeaf(t, "L3", nil, h[1])
 			for i, s := range []*testkit.Server{two, three} {
 				edge := testkit.Join(t, s.Address(), "")
 				edge.Send("SUB other.%d 1\r\n", i)
@@ -130,7 +131,7 @@ func TestLeafLameDuck(t *testing.T) {
 	h := hubs(t, 2, func(o *server.Options) { o.LameDuckDuration, o.LameDuckGracePeriod = time.Minute, 30*time.Second })
 	h.settled(t, defaultRoutes)
 	h.announced(t)
-	l := leafOf(t, "L", func(o *server.Options) { o.LeafNodes.Reconnect = 10 * time.Millisecond }, h[0])
+	l := topo.StartLeaf(t, "L", func(o *server.Options) { o.LeafNodes.Reconnect = 10 * time.Millisecond }, h[0])
 	c := testkit.Join(t, h[0].Address(), "")
 	go h[0].LameDuckShutdown()
 	testkit.Eventually(t, "it has moved", func() bool { return h[1].NumLeafNodes() == 1 })
@@ -142,8 +143,8 @@ func TestLeafLameDuck(t *testing.T) {
 func TestLeafCircles(t *testing.T) {
 	t.Run("two servers of a hub", func(t *testing.T) {
 		h := hubs(t, 2, nil)
-		l := leafOf(t, "L", nil, h[0])
-		again := testkit.Local(&server.Options{ServerName: "L", LeafNodes: config.LeafNodes{Remotes: []*config.RemoteLeaf{remoteTo(h[0]), remoteTo(h[1])}}})
+		l := topo.StartLeaf(t, "L", nil, h[0])
+		again := testkit.Local(&server.Options{ServerName: "L", LeafNodes: config.LeafNodes{Remotes: []*config.RemoteLeaf{topo.RemoteTo(h[0]), topo.RemoteTo(h[1])}}})
 		once(t, l, again, h[0], h[1], l)
 	})
 	t.Run("a hub that is a leaf node", func(t *testing.T) {
@@ -154,8 +155,8 @@ func TestLeafCircles(t *testing.T) {
 				again = testkit.Local(o)
 			}
 		})
-		l := leafOf(t, "L", func(o *server.Options) { o.LeafNodes.Host, o.LeafNodes.Port = "127.0.0.1", -1 }, h[0])
-		again.LeafNodes.Remotes = []*config.RemoteLeaf{remoteTo(l)}
+		l := topo.StartLeaf(t, "L", func(o *server.Options) { o.LeafNodes.Host, o.LeafNodes.Port = "127.0.0.1", -1 }, h[0])
+		again.LeafNodes.Remotes = []*config.RemoteLeaf{topo.RemoteTo(l)}
 		once(t, h[1], again, h[0], h[1], l)
 	})
 }

@@ -5,13 +5,14 @@ import (
 	"testing"
 
 	"dunlin/internal/testkit"
+	"dunlin/internal/testkit/topo"
 	"dunlin/server"
 )
 
 // TestLeafInput: whatever a leaf node sends, before or after its login, it can at most end its own connection.
 func TestLeafInput(t *testing.T) {
 	testkit.NothingLeft(t)
-	h := hub(t, "H", func(o *server.Options) { o.MaxControlLine = 4096 })
+	h := topo.StartHub(t, "H", func(o *server.Options) { o.MaxControlLine = 4096 })
 	const connect = "CONNECT {\"server_id\":\"N1\",\"name\":\"raw\",\"cluster\":\"raw\",\"headers\":true}\r\n"
 	ends := map[string]string{
 		"a message before the login":   "LMSG a 1\r\nx\r\n",

@@ -9,6 +9,7 @@ import (
 	"dunlin/internal/engine/authn"
 	"dunlin/internal/ops/config"
 	"dunlin/internal/testkit"
+	"dunlin/internal/testkit/topo"
 	"dunlin/server"
 )
 
@@ -16,7 +17,7 @@ import (
 func limitedHub(t *testing.T, limits config.Account) *testkit.Server {
 	t.Helper()
 	limits.Name = "A"
-	return hub(t, "H", func(o *server.Options) {
+	return topo.StartHub(t, "H", func(o *server.Options) {
 		o.Accounts = []*config.Account{&limits}
 		o.Auth.Users = []*authn.User{{Name: "a", Password: "a", Account: "A"}}
 	})
@@ -24,7 +25,7 @@ func limitedHub(t *testing.T, limits config.Account) *testkit.Server {
 
 // asA returns a remote with the user "a". With center, it acts as the hub.
 func asA(h *testkit.Server, center bool) *config.RemoteLeaf {
-	r := remoteTo(h)
+	r := topo.RemoteTo(h)
 	r.Hub = center
 	r.URLs[0].User = url.UserPassword("a", "a")
 	return r
@@ -43,7 +44,7 @@ func TestLeafPayloadLimit(t *testing.T) { eachWay(t, testLeafPayloadLimit) }
 
 func testLeafPayloadLimit(t *testing.T, center bool) {
 	h := limitedHub(t, config.Account{MaxPayload: 100})
-	l := leafOf(t, "L", func(o *server.Options) { o.LeafNodes.Remotes = []*config.RemoteLeaf{asA(h, center)} }, h)
+	l := topo.StartLeaf(t, "L", func(o *server.Options) { o.LeafNodes.Remotes = []*config.RemoteLeaf{asA(h, center)} }, h)
 	up, down := testkit.Join(t, h.Address(), `"user":"a","pass":"a"`), testkit.Join(t, l.Address(), "")
 	up.Send("SUB x 1\r\n")
 	up.Sync()
@@ -64,7 +65,7 @@ func TestLeafSubscriptionLimit(t *testing.T) { eachWay(t, testLeafSubscriptionLi
 
 func testLeafSubscriptionLimit(t *testing.T, center bool) {
 	h := limitedHub(t, config.Account{MaxSubscriptions: 20})
-	l := leafOf(t, "L", func(o *server.Options) { o.LeafNodes.Remotes = []*config.RemoteLeaf{asA(h, center)} }, h)
+	l := topo.StartLeaf(t, "L", func(o *server.Options) { o.LeafNodes.Remotes = []*config.RemoteLeaf{asA(h, center)} }, h)
 	up, down := testkit.Join(t, h.Address(), `"user":"a","pass":"a"`), testkit.Join(t, l.Address(), "")
 	for i := range 30 {
 		down.Send("SUB s.%d %d\r\n", i, i)
@@ -85,7 +86,7 @@ func testLeafSubscriptionLimit(t *testing.T, center bool) {
 // TestLeafCountLimit: max_leafnodes applies to all connections to the port, including those that act as the hub.
 func TestLeafCountLimit(t *testing.T) {
 	h := limitedHub(t, config.Account{MaxLeafNodes: 1})
-	leafOf(t, "L0", func(o *server.Options) { o.LeafNodes.Remotes = []*config.RemoteLeaf{asA(h, false)} }, h)
+	topo.StartLeaf(t, "L0", func(o *server.Options) { o.LeafNodes.Remotes = []*config.RemoteLeaf{asA(h, false)} }, h)
 	for i, center := range []bool{false, true} {
 		r := asA(h, center)
 		l := testkit.Start(t, &server.Options{ServerName: fmt.Sprint("L", i+1), LeafNodes: config.LeafNodes{Remotes: []*config.RemoteLeaf{r}}})

@@ -10,6 +10,7 @@ import (
 	"dunlin/internal/ops/config"
 	"dunlin/internal/proto/sysapi"
 	"dunlin/internal/testkit"
+	"dunlin/internal/testkit/topo"
 	"dunlin/server"
 )
 
@@ -17,10 +18,10 @@ import (
 // The leaf node then reconnects.
 func TestLeafSilence(t *testing.T) {
 	t.Parallel()
-	h := hub(t, "H", func(o *server.Options) { o.PingInterval = time.Hour })
-	path := newRelay(t)
-	path.aim(h.LeafNodeAddr())
-	l := leafOf(t, "L", func(o *server.Options) {
+	h := topo.StartHub(t, "H", func(o *server.Options) { o.PingInterval = time.Hour })
+	path := topo.NewRelay(t)
+	path.Aim(h.LeafNodeAddr())
+	l := topo.StartLeaf(t, "L", func(o *server.Options) {
 		// The interval also applies to clients, and to the connection while it works: three of them must outlast a stall.
 		o.PingInterval, o.LeafNodes.Reconnect = time.Second, 10*time.Millisecond
 		o.LeafNodes.Remotes = []*config.RemoteLeaf{{URLs: []*url.URL{{Scheme: "nats-leaf", Host: path.Addr().String()}}, IgnoreDiscoveredServers: true}}
@@ -28,19 +29,19 @@ func TestLeafSilence(t *testing.T) {
 	testkit.Eventually(t, "it is connected", func() bool { return l.NumLeafNodes() == 1 })
 	up, down := testkit.Join(t, h.Address(), ""), testkit.Join(t, l.Address(), "")
 	converse(t, down, up, "svc")
-	path.hold()
+	path.Hold()
 	testkit.Eventually(t, "the leaf node notices", func() bool {
 		down.Send("PUB svc 1\r\nx\r\n")
 		down.Sync()
 		return l.Log.Count("lid:", "Stale") > 0
 	})
-	path.release()
+	path.Release()
 	testkit.Join(t, l.Address(), "").Reached(up, "svc")
 }
 
 // TestLeafReplaced: if a leaf node has two connections, the newer one replaces the older one at once.
 func TestLeafReplaced(t *testing.T) {
-	h := hub(t, "H", nil)
+	h := topo.StartHub(t, "H", nil)
 	var conns [2]*testkit.Client
 	for i := range conns {
 		conns[i] = testkit.Dial(t, h.LeafNodeAddr().String())
@@ -67,11 +68,11 @@ func TestLeafCompression(t *testing.T) {
 	} {
 		t.Run(c.hub+"+"+c.edge, func(t *testing.T) {
 			monitored := func(o *server.Options) { o.HTTPHost, o.HTTPPort = "127.0.0.1", -1 }
-			h := hub(t, "H", func(o *server.Options) {
+			h := topo.StartHub(t, "H", func(o *server.Options) {
 				monitored(o)
 				o.LeafNodes.Compression = mode(c.hub)
 			})
-			l := leafOf(t, "L", func(o *server.Options) {
+			l := topo.StartLeaf(t, "L", func(o *server.Options) {
 				monitored(o)
 				o.LeafNodes.Remotes[0].Compression = mode(c.edge)
 			}, h)
@@ -89,11 +90,11 @@ func TestLeafCompression(t *testing.T) {
 // TestLeafRecompression: a reload changes the compression of existing connections, by reconnecting if necessary.
 func TestLeafRecompression(t *testing.T) {
 	var again *server.Options
-	h := hub(t, "H", func(o *server.Options) {
+	h := topo.StartHub(t, "H", func(o *server.Options) {
 		o.HTTPHost, o.HTTPPort, o.LeafNodes.Compression.Mode = "127.0.0.1", -1, "s2_fast"
 		again = testkit.Local(o)
 	})
-	l := leafOf(t, "L", func(o *server.Options) { o.LeafNodes.Reconnect = 10 * time.Millisecond }, h)
+	l := topo.StartLeaf(t, "L", func(o *server.Options) { o.LeafNodes.Reconnect = 10 * time.Millisecond }, h)
 	for _, mode := range []string{"s2_best", "off", "s2_better"} {
 		again.LeafNodes.Compression.Mode = mode
 		if err := h.ReloadOptions(again); err != nil {
@@ -110,7 +111,7 @@ func TestLeafRecompression(t *testing.T) {
 
 // TestLeafVersions: leaf nodes that are too old are refused.
 func TestLeafVersions(t *testing.T) {
-	h := hub(t, "H", func(o *server.Options) { o.LeafNodes.MinVersion = "2.10.3" })
+	h := topo.StartHub(t, "H", func(o *server.Options) { o.LeafNodes.MinVersion = "2.10.3" })
 	for version, ends := range map[string]bool{"2.9.25": true, "2.10.2": true, "": true, "2.10.3": false, "2.11.0-RC.1": false} {
 		c := testkit.Dial(t, h.LeafNodeAddr().String())
 		c.Send("CONNECT {\"server_id\":\"N%s\",\"name\":\"raw\",\"version\":%q}\r\n", version, version)
@@ -132,14 +133,14 @@ func TestLeafLimit(t *testing.T) {
 		o.Accounts = []*server.Account{{Name: "A", MaxLeafNodes: most}}
 		o.Auth.Users = []*authn.User{{Name: "a", Password: "a", Account: "A"}}
 	}
-	h := hub(t, "H", func(o *server.Options) {
+	h := topo.StartHub(t, "H", func(o *server.Options) {
 		limited(o, 2)
 		again = testkit.Local(o)
 	})
 	as := func(o *server.Options) { o.LeafNodes.Remotes[0].URLs[0].User = url.UserPassword("a", "a") }
-	one := leafOf(t, "L1", as, h)
-	leafOf(t, "L2", as, h)
-	o := &server.Options{ServerName: "L3", LeafNodes: config.LeafNodes{Remotes: []*config.RemoteLeaf{remoteTo(h)}}}
+	one := topo.StartLeaf(t, "L1", as, h)
+	topo.StartLeaf(t, "L2", as, h)
+	o := &server.Options{ServerName: "L3", LeafNodes: config.LeafNodes{Remotes: []*config.RemoteLeaf{topo.RemoteTo(h)}}}
 	as(o)
 	testkit.StartLogging(t, o, 0).Log.Wait(t, "maximum account active connections exceeded")
 	limited(again, 1)
@@ -154,11 +155,11 @@ func TestLeafLimit(t *testing.T) {
 // change.
 func TestLeafUser(t *testing.T) {
 	var again *server.Options
-	h := hub(t, "H", func(o *server.Options) {
+	h := topo.StartHub(t, "H", func(o *server.Options) {
 		o.LeafNodes.Auth.Users = []*authn.User{{Name: "edge", Password: "pw"}, {Name: "other", Password: "pw"}}
 		again = testkit.Local(o)
 	})
-	l := leafOf(t, "L", func(o *server.Options) {
+	l := topo.StartLeaf(t, "L", func(o *server.Options) {
 		o.LeafNodes.Reconnect = 10 * time.Millisecond
 		o.LeafNodes.Remotes[0].URLs[0].User = url.UserPassword("edge", "pw")
 	}, h)

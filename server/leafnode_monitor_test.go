@@ -8,14 +8,15 @@ import (
 	"dunlin/internal/engine/authn"
 	"dunlin/internal/proto/sysapi"
 	"dunlin/internal/testkit"
+	"dunlin/internal/testkit/topo"
 	"dunlin/server"
 )
 
 // TestLeafMonitoring: /varz, /accstatz and /metrics report leaf nodes and hubs, including a hub that cannot be reached.
 func TestLeafMonitoring(t *testing.T) {
 	monitored := func(o *server.Options) { o.HTTPHost, o.HTTPPort = "127.0.0.1", -1 }
-	h := hub(t, "H", monitored)
-	l := leafOf(t, "L", monitored, h)
+	h := topo.StartHub(t, "H", monitored)
+	l := topo.StartLeaf(t, "L", monitored, h)
 	converse(t, testkit.Join(t, h.Address(), ""), testkit.Join(t, l.Address(), ""), "svc")
 	var up, down sysapi.Varz
 	h.Page(t, "/varz", &up)
@@ -46,11 +47,11 @@ func TestLeafEvents(t *testing.T) {
 		o.SystemAccount = "S"
 		o.Auth.Users = []*authn.User{{Name: "s", Password: "s", Account: "S"}, {Name: "a", Password: "a", Account: "A"}}
 	}
-	h := hub(t, "H", observed)
+	h := topo.StartHub(t, "H", observed)
 	up := testkit.Join(t, h.Address(), `"user":"s","pass":"s"`)
 	up.Send("SUB $SYS.ACCOUNT.A.CONNECT 1\r\nSUB $SYS.ACCOUNT.A.DISCONNECT 2\r\nSUB $SYS.ACCOUNT.A.LEAFNODE.CONNECT 3\r\n")
 	up.Sync()
-	l := leafOf(t, "L", func(o *server.Options) {
+	l := topo.StartLeaf(t, "L", func(o *server.Options) {
 		observed(o)
 		o.LeafNodes.Remotes[0].Account = "A"
 		o.LeafNodes.Remotes[0].URLs[0].User = url.UserPassword("a", "a")

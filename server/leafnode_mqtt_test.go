@@ -13,8 +13,8 @@ import (
 func mqttSites(t *testing.T, atHub, atEdge, remote string) [2]*testkit.Server {
 	t.Helper()
 	const mqtt = "\nmqtt { listen: \"127.0.0.1:-1\" }\n"
-	center := serverWith(t, "center", atHub+mqtt+`leafnodes { listen: "127.0.0.1:-1" }`)
-	edge := serverWith(t, "edge", atEdge+mqtt+fmt.Sprintf(`leafnodes { remotes: [{url: "nats://%s", %s}] }`, center.LeafNodeAddr(), remote))
+	center := testkit.StartFromConfig(t, "center", atHub+mqtt+`leafnodes { listen: "127.0.0.1:-1" }`)
+	edge := testkit.StartFromConfig(t, "edge", atEdge+mqtt+fmt.Sprintf(`leafnodes { remotes: [{url: "nats://%s", %s}] }`, center.LeafNodeAddr(), remote))
 	sites := [2]*testkit.Server{center, edge}
 	syncSites(t, sites)
 	return sites
@@ -74,8 +74,8 @@ func TestMQTTMessagesCrossLeafConnection(t *testing.T) {
 	t.Parallel()
 	for name, streams := range map[string]func(t *testing.T) (atHub, atEdge string){
 		"domains":         func(t *testing.T) (string, string) { return jetStreamDomain(t, "center"), jetStreamDomain(t, "edge") },
-		"no domains":      func(t *testing.T) (string, string) { return jetStreamBlock(t), jetStreamBlock(t) },
-		"only at the hub": func(t *testing.T) (string, string) { return jetStreamBlock(t), "" },
+		"no domains":      func(t *testing.T) (string, string) { return testkit.JetStreamBlock(t), testkit.JetStreamBlock(t) },
+		"only at the hub": func(t *testing.T) (string, string) { return testkit.JetStreamBlock(t), "" },
 	} {
 		for qos := 1; qos <= 2; qos++ {
 			t.Run(fmt.Sprint(name, ", QoS ", qos), func(t *testing.T) {

@@ -14,6 +14,7 @@ import (
 	"dunlin/internal/base/tlsconf"
 	"dunlin/internal/ops/config"
 	"dunlin/internal/testkit"
+	"dunlin/internal/testkit/topo"
 	"dunlin/server"
 )
 
@@ -68,7 +69,7 @@ func TestLeafProxy(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		h := hub(t, "H", func(o *server.Options) {
+		h := topo.StartHub(t, "H", func(o *server.Options) {
 			if c.toHub {
 				o.LeafNodes.TLS = &tlsconf.Options{Certs: []tlsconf.Pair{pair}}
 			}
@@ -82,9 +83,9 @@ func TestLeafProxy(t *testing.T) {
 				}
 			}
 		}
-		l := leafOf(t, "L", through("pw"), h)
+		l := topo.StartLeaf(t, "L", through("pw"), h)
 		converse(t, testkit.Join(t, h.Address(), ""), testkit.Join(t, l.Address(), ""), "svc")
-		o := &server.Options{ServerName: "L2", LeafNodes: config.LeafNodes{Remotes: []*config.RemoteLeaf{remoteTo(h)}}}
+		o := &server.Options{ServerName: "L2", LeafNodes: config.LeafNodes{Remotes: []*config.RemoteLeaf{topo.RemoteTo(h)}}}
 		through("wrong")(o)
 		testkit.StartLogging(t, o, slog.LevelDebug).Log.Wait(t, "407 Proxy Authentication Required")
 	}

@@ -10,6 +10,7 @@ import (
 
 	"dunlin/internal/ops/config"
 	"dunlin/internal/testkit"
+	"dunlin/internal/testkit/topo"
 	"dunlin/server"
 )
 
@@ -20,8 +21,8 @@ func domain(t *testing.T, name string) func(*server.Options) {
 
 // TestLeafDomains: each side has its own streams, and clients reach those of the other side through their domain.
 func TestLeafDomains(t *testing.T) {
-	h := hub(t, "H", domain(t, "hub"))
-	l := leafOf(t, "L", domain(t, "edge"), h)
+	h := topo.StartHub(t, "H", domain(t, "hub"))
+	l := topo.StartLeaf(t, "L", domain(t, "edge"), h)
 	for _, at := range []struct {
 		*testkit.Server
 		own string
@@ -42,7 +43,7 @@ func TestLeafDomains(t *testing.T) {
 
 // TestLeafWithoutStreams: clients of a server without streams use those of the hub.
 func TestLeafWithoutStreams(t *testing.T) {
-	l := leafOf(t, "L", nil, hub(t, "H", domain(t, "")))
+	l := topo.StartLeaf(t, "L", nil, topo.StartHub(t, "H", domain(t, "")))
 	nc, err := nats.Connect(l.ClientURL())
 	if err != nil {
 		t.Fatal(err)
@@ -68,18 +69,18 @@ func TestLeafWithoutStreams(t *testing.T) {
 
 // TestLeafDefaultDomain: clients of a cluster without streams use those in the domain named by default_js_domain.
 func TestLeafDefaultDomain(t *testing.T) {
-	l := leafOf(t, "L", func(o *server.Options) {
+	l := topo.StartLeaf(t, "L", func(o *server.Options) {
 		o.Cluster = config.Cluster{Name: "E", Host: "127.0.0.1", Port: -1}
 		o.DefaultDomains = map[string]string{"$G": "hub"}
-	}, hub(t, "H", domain(t, "hub")))
-	nc := must[*nats.Conn](t)(nats.Connect(l.ClientURL()))
+	}, topo.StartHub(t, "H", domain(t, "hub")))
+	nc := testkit.Must[*nats.Conn](t)(nats.Connect(l.ClientURL()))
 	defer nc.Close()
-	js := must[nats.JetStreamContext](t)(nc.JetStream())
+	js := testkit.Must[nats.JetStreamContext](t)(nc.JetStream())
 	testkit.Eventually(t, "the hub's streams answer", func() bool {
 		_, err := js.CreateKeyValue(&nats.KeyValueConfig{Bucket: "B"})
 		return err == nil
 	})
-	kv := must[nats.KeyValue](t)(js.KeyValue("B"))
+	kv := testkit.Must[nats.KeyValue](t)(js.KeyValue("B"))
 	if _, err := kv.PutString("k", "v"); err != nil {
 		t.Fatal(err)
 	}
@@ -91,11 +92,11 @@ func TestLeafDefaultDomain(t *testing.T) {
 // TestLeafMigrates: if a leaf node cannot reach the hub, it hands over the leadership of its streams.
 func TestLeafMigrates(t *testing.T) {
 	t.Parallel()
-	h := hub(t, "H", nil)
-	paths := make(map[string]*relay)
+	h := topo.StartHub(t, "H", nil)
+	paths := make(map[string]*topo.Relay)
 	for i := range 3 {
-		path := newRelay(t)
-		path.aim(h.LeafNodeAddr()) // a failed first attempt would already move the leaders
+		path := topo.NewRelay(t)
+		path.Aim(h.LeafNodeAddr()) // a failed first attempt would already move the leaders
 		paths[string(rune('A'+i))] = path
 	}
 	edge := form(t, 3, func(i int, o *server.Options) {
@@ -104,7 +105,7 @@ func TestLeafMigrates(t *testing.T) {
 			URLs: []*url.URL{{Scheme: "nats-leaf", Host: paths[o.ServerName].Addr().String()}}, IgnoreDiscoveredServers: true, Migrate: true,
 		}}
 	})
-	js := streamsOf(t, edge[0])
+	js := testkit.JetStream(t, edge[0])
 	var s jetstream.Stream
 	testkit.Eventually(t, "there is a stream", func() (ok bool) {
 		var err error
@@ -123,7 +124,7 @@ func TestLeafMigrates(t *testing.T) {
 		return leader != "" && len(c.Replicas) == 2 && c.Replicas[0].Current && c.Replicas[1].Current
 	})
 	_ = paths[leader].Close()
-	paths[leader].cut()
+	paths[leader].Cut()
 	testkit.Eventually(t, "another one leads", func() bool {
 		info, err := s.Info(t.Context())
 		return err == nil && info.Cluster.Leader != "" && info.Cluster.Leader != leader
@@ -140,7 +141,7 @@ func TestLeafLogsSeparateStreams(t *testing.T) {
 				o.JetStream, o.StoreDir = streams, t.TempDir()
 			}
 		}
-		l := leafOf(t, "L", in("edge"), hub(t, "H", in("center")))
+		l := topo.StartLeaf(t, "L", in("edge"), topo.StartHub(t, "H", in("center")))
 		if logged := l.Log.Count("Both sides have streams") > 0; logged != streams {
 			t.Errorf("streams: %v, logged: %v", streams, logged)
 		}

@@ -16,37 +16,9 @@ import (
 	"dunlin/internal/ops/config"
 	"dunlin/internal/proto/sysapi"
 	"dunlin/internal/testkit"
+	"dunlin/internal/testkit/topo"
 	"dunlin/server"
 )
-
-// hub starts a server that accepts leaf nodes. change may modify its options.
-func hub(t *testing.T, name string, change func(*server.Options)) *testkit.Server {
-	t.Helper()
-	o := &server.Options{ServerName: name, LeafNodes: config.LeafNodes{Host: "127.0.0.1", Port: -1}}
-	if change != nil {
-		change(o)
-	}
-	return testkit.StartLogging(t, o, slog.LevelDebug)
-}
-
-// leafOf starts a leaf node of servers and waits until it is connected to each.
-func leafOf(t *testing.T, name string, change func(*server.Options), hubs ...*testkit.Server) *testkit.Server {
-	t.Helper()
-	o := &server.Options{ServerName: name}
-	for _, h := range hubs {
-		o.LeafNodes.Remotes = append(o.LeafNodes.Remotes, remoteTo(h))
-	}
-	if change != nil {
-		change(o)
-	}
-	s := testkit.StartLogging(t, o, slog.LevelDebug)
-	testkit.Eventually(t, name+" is connected to its hubs", func() bool { return s.NumLeafNodes() >= len(hubs) })
-	return s
-}
-
-func remoteTo(h *testkit.Server) *config.RemoteLeaf {
-	return &config.RemoteLeaf{URLs: []*url.URL{{Scheme: "nats-leaf", Host: h.LeafNodeAddr().String()}}}
-}
 
 // converse checks that a message and a request arrive.
 func converse(t *testing.T, from, to *testkit.Client, service string) {
@@ -62,8 +34,8 @@ func converse(t *testing.T, from, to *testkit.Client, service string) {
 
 // TestLeafMessages: messages and requests can be sent in both directions.
 func TestLeafMessages(t *testing.T) {
-	h := hub(t, "H", nil)
-	l := leafOf(t, "L", nil, h)
+	h := topo.StartHub(t, "H", nil)
+	l := topo.StartLeaf(t, "L", nil, h)
 	up, down := testkit.Join(t, h.Address(), ""), testkit.Join(t, l.Address(), "")
 	converse(t, up, down, "edge")
 	converse(t, down, up, "center")
@@ -71,8 +43,8 @@ func TestLeafMessages(t *testing.T) {
 
 // TestLeafInterest: when a subscription ends, all servers are told, and a request has no responders.
 func TestLeafInterest(t *testing.T) {
-	h := hub(t, "H", nil)
-	one, two := leafOf(t, "L1", nil, h), leafOf(t, "L2", nil, h)
+	h := topo.StartHub(t, "H", nil)
+	one, two := topo.StartLeaf(t, "L1", nil, h), topo.StartLeaf(t, "L2", nil, h)
 	from, to := testkit.Join(t, one.Address(), `"no_responders":true`), testkit.Join(t, two.Address(), "")
 	converse(t, from, to, "svc")
 	to.Send("UNSUB 1\r\n")
@@ -86,9 +58,9 @@ func TestLeafInterest(t *testing.T) {
 
 // TestLeafChain: leaf nodes may have leaf nodes themselves, and every server gets a message once.
 func TestLeafChain(t *testing.T) {
-	h := hub(t, "H", nil)
-	middle := leafOf(t, "M", func(o *server.Options) { o.LeafNodes.Host, o.LeafNodes.Port = "127.0.0.1", -1 }, h)
-	end, other := leafOf(t, "E", nil, middle), leafOf(t, "O", nil, h)
+	h := topo.StartHub(t, "H", nil)
+	middle := topo.StartLeaf(t, "M", func(o *server.Options) { o.LeafNodes.Host, o.LeafNodes.Port = "127.0.0.1", -1 }, h)
+	end, other := topo.StartLeaf(t, "E", nil, middle), topo.StartLeaf(t, "O", nil, h)
 	var all []*testkit.Client
 	for _, s := range []*testkit.Server{h, middle, end, other} {
 		all = append(all, testkit.Join(t, s.Address(), ""))
@@ -125,8 +97,8 @@ func TestLeafChain(t *testing.T) {
 
 // TestLeafAccounts: a leaf node can connect two of its accounts to one of the hub.
 func TestLeafAccounts(t *testing.T) {
-	h := hub(t, "H", nil)
-	l := leafOf(t, "L", func(o *server.Options) {
+	h := topo.StartHub(t, "H", nil)
+	l := topo.StartLeaf(t, "L", func(o *server.Options) {
 		for i, name := range []string{"A", "B"} {
 			o.Accounts = append(o.Accounts, &server.Account{Name: name})
 			o.Auth.Users = append(o.Auth.Users, &authn.User{Name: name, Password: "pw", Account: name})
@@ -143,8 +115,8 @@ func TestLeafAccounts(t *testing.T) {
 
 // TestLeafDenies: deny_imports and deny_exports also apply to wildcard subscriptions.
 func TestLeafDenies(t *testing.T) {
-	h := hub(t, "H", nil)
-	l := leafOf(t, "L", func(o *server.Options) {
+	h := topo.StartHub(t, "H", nil)
+	l := topo.StartLeaf(t, "L", func(o *server.Options) {
 		o.LeafNodes.Remotes[0].DenyImports, o.LeafNodes.Remotes[0].DenyExports = []string{"in.no"}, []string{"out.no.>"}
 	}, h)
 	up, down := testkit.Join(t, h.Address(), ""), testkit.Join(t, l.Address(), "")
@@ -167,13 +139,13 @@ func TestLeafDenies(t *testing.T) {
 
 // TestLeafRights: a leaf node has the permissions of its user, and can respond to requests.
 func TestLeafRights(t *testing.T) {
-	h := hub(t, "H", func(o *server.Options) {
+	h := topo.StartHub(t, "H", func(o *server.Options) {
 		o.Auth.Users = []*authn.User{{Name: "edge", Password: "pw", Permissions: &perm.Permissions{
 			Publish: &perm.Subjects{Allow: []string{"up.>"}, Deny: []string{"up.no"}}, Subscribe: &perm.Subjects{Allow: []string{"down.>"}},
 			Responses: &perm.Responses{MaxMsgs: 1, Expires: time.Minute},
 		}}, {Name: "all", Password: "pw"}}
 	})
-	l := leafOf(t, "L", func(o *server.Options) { o.LeafNodes.Remotes[0].URLs[0].User = url.UserPassword("edge", "pw") }, h)
+	l := topo.StartLeaf(t, "L", func(o *server.Options) { o.LeafNodes.Remotes[0].URLs[0].User = url.UserPassword("edge", "pw") }, h)
 	up, down := testkit.Join(t, h.Address(), `"user":"all","pass":"pw"`), testkit.Join(t, l.Address(), "")
 	up.Send("SUB up.> 1\r\nSUB other 2\r\nSUB inbox 3\r\n")
 	up.Sync()
@@ -193,15 +165,15 @@ func TestLeafRights(t *testing.T) {
 
 // TestLeafReturns: when a hub returns at the same address, the leaf node reconnects and announces everything again.
 func TestLeafReturns(t *testing.T) {
-	h := hub(t, "H", nil)
-	l := leafOf(t, "L", func(o *server.Options) { o.LeafNodes.Reconnect = 10 * time.Millisecond }, h)
+	h := topo.StartHub(t, "H", nil)
+	l := topo.StartLeaf(t, "L", func(o *server.Options) { o.LeafNodes.Reconnect = 10 * time.Millisecond }, h)
 	down := testkit.Join(t, l.Address(), "")
 	down.Send("SUB svc 1\r\nSUB q g 2\r\n")
 	down.Sync()
 	at := h.LeafNodeAddr().(*net.TCPAddr).Port
 	h.Shutdown()
 	testkit.Eventually(t, "the leaf node notices", func() bool { return l.NumLeafNodes() == 0 })
-	h = hub(t, "H", func(o *server.Options) { o.LeafNodes.Port = at })
+	h = topo.StartHub(t, "H", func(o *server.Options) { o.LeafNodes.Port = at })
 	up := testkit.Join(t, h.Address(), "")
 	up.Reached(down, "svc")
 	up.Reached(down, "q")
@@ -210,9 +182,9 @@ func TestLeafReturns(t *testing.T) {
 // TestLeafLoop: two servers that are leaf nodes of each other notice that, and messages do not circulate.
 func TestLeafLoop(t *testing.T) {
 	var again *server.Options
-	h := hub(t, "H", func(o *server.Options) { again = testkit.Local(o) })
-	middle := leafOf(t, "M", func(o *server.Options) { o.LeafNodes.Host, o.LeafNodes.Port = "127.0.0.1", -1 }, h)
-	again.LeafNodes.Remotes = []*config.RemoteLeaf{remoteTo(middle)}
+	h := topo.StartHub(t, "H", func(o *server.Options) { again = testkit.Local(o) })
+	middle := topo.StartLeaf(t, "M", func(o *server.Options) { o.LeafNodes.Host, o.LeafNodes.Port = "127.0.0.1", -1 }, h)
+	again.LeafNodes.Remotes = []*config.RemoteLeaf{topo.RemoteTo(middle)}
 	if err := h.ReloadOptions(again); err != nil {
 		t.Fatal(err)
 	}
@@ -226,16 +198,16 @@ func TestLeafLoop(t *testing.T) {
 
 // TestLeafSameCluster: servers of the same cluster cannot be leaf nodes of each other.
 func TestLeafSameCluster(t *testing.T) {
-	h := hub(t, "H", func(o *server.Options) { o.Cluster.Name = "C" })
-	l := testkit.StartLogging(t, &server.Options{ServerName: "L", Cluster: config.Cluster{Name: "C"}, LeafNodes: config.LeafNodes{Remotes: []*config.RemoteLeaf{remoteTo(h)}}}, slog.LevelDebug)
+	h := topo.StartHub(t, "H", func(o *server.Options) { o.Cluster.Name = "C" })
+	l := testkit.StartLogging(t, &server.Options{ServerName: "L", Cluster: config.Cluster{Name: "C"}, LeafNodes: config.LeafNodes{Remotes: []*config.RemoteLeaf{topo.RemoteTo(h)}}}, slog.LevelDebug)
 	l.Log.Wait(t, "remote leafnode has same cluster name")
 }
 
 // TestLeafz checks what monitoring reports about leaf nodes and hubs.
 func TestLeafz(t *testing.T) {
 	monitored := func(o *server.Options) { o.HTTPHost, o.HTTPPort = "127.0.0.1", -1 }
-	h := hub(t, "H", monitored)
-	l := leafOf(t, "L", monitored, h)
+	h := topo.StartHub(t, "H", monitored)
+	l := topo.StartLeaf(t, "L", monitored, h)
 	up, down := testkit.Join(t, h.Address(), ""), testkit.Join(t, l.Address(), "")
 	converse(t, up, down, "svc")
 	var page sysapi.Leafz
@@ -260,7 +232,7 @@ func TestLeafReload(t *testing.T) {
 		o.LeafNodes.TLS = &tlsconf.Options{Certs: []tlsconf.Pair{a.IssueFor("hub", "127.0.0.1")}}
 	}
 	var again *server.Options
-	h := hub(t, "H", func(o *server.Options) {
+	h := topo.StartHub(t, "H", func(o *server.Options) {
 		shows(o, old, "old")
 		again = testkit.Local(o)
 	})
@@ -270,10 +242,10 @@ func TestLeafReload(t *testing.T) {
 			o.LeafNodes.Remotes[0].TLS = &tlsconf.Options{CAFile: a.File}
 		}
 	}
-	leafOf(t, "L1", connects(old, "old"), h)
+	topo.StartLeaf(t, "L1", connects(old, "old"), h)
 	shows(again, next, "next")
 	if err := h.ReloadOptions(again); err != nil {
 		t.Fatal(err)
 	}
-	leafOf(t, "L2", connects(next, "next"), h)
+	topo.StartLeaf(t, "L2", connects(next, "next"), h)
 }

@@ -6,6 +6,7 @@ import (
 
 	"dunlin/internal/base/tlsconf"
 	"dunlin/internal/testkit"
+	"dunlin/internal/testkit/topo"
 	"dunlin/server"
 )
 
@@ -17,10 +18,10 @@ func TestLeafTLSFirst(t *testing.T) {
 		fallback  time.Duration
 		leafFirst bool
 	}{{0, true}, {time.Millisecond, false}, {time.Minute, true}} {
-		h := hub(t, "H", func(o *server.Options) {
+		h := topo.StartHub(t, "H", func(o *server.Options) {
 			o.LeafNodes.TLS = &tlsconf.Options{Certs: []tlsconf.Pair{a.IssueFor("hub", "127.0.0.1")}, HandshakeFirst: true, HandshakeFirstFallback: c.fallback}
 		})
-		l := leafOf(t, "L", func(o *server.Options) {
+		l := topo.StartLeaf(t, "L", func(o *server.Options) {
 			o.LeafNodes.Remotes[0].TLS = &tlsconf.Options{CAFile: a.File, HandshakeFirst: c.leafFirst}
 		}, h)
 		converse(t, testkit.Join(t, h.Address(), ""), testkit.Join(t, l.Address(), ""), "svc")

@@ -16,13 +16,14 @@ import (
 	"dunlin/internal/ops/config"
 	"dunlin/internal/proto/sysapi"
 	"dunlin/internal/testkit"
+	"dunlin/internal/testkit/topo"
 	"dunlin/server"
 )
 
 // webHub returns a hub that also accepts leaf nodes over WebSocket.
 func webHub(t *testing.T, name string, change func(*server.Options)) *testkit.Server {
 	t.Helper()
-	return hub(t, name, func(o *server.Options) {
+	return topo.StartHub(t, name, func(o *server.Options) {
 		o.HTTPHost, o.HTTPPort = "127.0.0.1", -1
 		o.WebSocket = config.WebSocket{Host: "127.0.0.1", Port: -1, NoTLS: true, Compression: true}
 		if change != nil {
@@ -44,7 +45,7 @@ func webRemote(t *testing.T, h *testkit.Server) *config.RemoteLeaf {
 // webLeaf starts a leaf node with one hub, over WebSocket.
 func webLeaf(t *testing.T, h *testkit.Server, change func(*config.RemoteLeaf)) *testkit.Server {
 	t.Helper()
-	return leafOf(t, "L", func(o *server.Options) {
+	return topo.StartLeaf(t, "L", func(o *server.Options) {
 		o.LeafNodes.Remotes = []*config.RemoteLeaf{webRemote(t, h)}
 		if change != nil {
 			change(o.LeafNodes.Remotes[0])
@@ -145,7 +146,7 @@ func TestLeafWebMoves(t *testing.T) {
 		h[0].Page(t, "/varz", &page)
 		return len(page.WSConnectURLs) == 2
 	})
-	l := leafOf(t, "L", func(o *server.Options) {
+	l := topo.StartLeaf(t, "L", func(o *server.Options) {
 		o.LeafNodes.Reconnect = 10 * time.Millisecond
 		o.LeafNodes.Remotes = []*config.RemoteLeaf{webRemote(t, h[0])}
 	}, h[0])
@@ -157,7 +158,7 @@ func TestLeafWebMoves(t *testing.T) {
 // TestLeafWebRefused: the leaf node keeps trying if a port does not support WebSocket, does not accept leaf nodes, or
 // sends nothing. The log gives the reason.
 func TestLeafWebRefused(t *testing.T) {
-	plain := hub(t, "P", nil)
+	plain := topo.StartHub(t, "P", nil)
 	none := testkit.StartLogging(t, &server.Options{WebSocket: config.WebSocket{Host: "127.0.0.1", Port: -1, NoTLS: true}}, slog.LevelDebug)
 	silent, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

@@ -7,6 +7,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"dunlin/internal/testkit"
+	"dunlin/internal/testkit/topo"
 	"dunlin/server"
 )
 
@@ -49,7 +50,7 @@ func TestMalformedHeaderToService(t *testing.T) {
 	sharers(o)
 	o.Accounts[0].Exports[1].Latency = &server.Latency{Subject: "times"}
 	s := testkit.Start(t, o)
-	requests, answers := subscribed(t, connect(t, s, "a"), "svc.one"), subscribed(t, connect(t, s, "b"), "answer")
+	requests, answers := subscribed(t, testkit.ConnectAs(t, s, "a"), "svc.one"), subscribed(t, testkit.ConnectAs(t, s, "b"), "answer")
 	sender := sharer(t, s, "b")
 	for _, header := range malformedHeaders {
 		publishRaw(sender, "my.one", "unused", header)
@@ -67,11 +68,11 @@ func TestMalformedHeaderToService(t *testing.T) {
 // can be read from a stream.
 func TestMalformedHeaderFromLeafNode(t *testing.T) {
 	t.Parallel()
-	h := hub(t, "H", func(o *server.Options) {
+	h := topo.StartHub(t, "H", func(o *server.Options) {
 		o.JetStream, o.StoreDir, o.MQTT = true, t.TempDir(), server.MQTT{Host: "127.0.0.1", Port: -1}
 	})
-	sender := testkit.Join(t, leafOf(t, "L", nil, h).Address(), "")
-	nc := connect(t, h, "")
+	sender := testkit.Join(t, topo.StartLeaf(t, "L", nil, h).Address(), "")
+	nc := testkit.ConnectAs(t, h, "")
 	callAPI(t, nc, "STREAM.CREATE.S", `{"name":"S","subjects":["s"],"allow_direct":true,"republish":{"src":"s","dest":"again"}}`)
 	republished := subscribed(t, nc, "again")
 	device := testkit.JoinMQTT(t, h.MQTTAddr(), "device")

@@ -13,6 +13,7 @@ import (
 
 	"dunlin/internal/ops/config"
 	"dunlin/internal/testkit"
+	"dunlin/internal/testkit/topo"
 	"dunlin/server"
 )
 
@@ -42,11 +43,11 @@ func newRelayed(t *testing.T, fetching func(*http.Request)) *relayed {
 			o.Operator.Resolver.Type, o.Operator.Resolver.URL, o.Operator.Resolver.Timeout = config.ResolverURL, web.URL+"/", testkit.Patience
 		}
 	}
-	u := union{formLogging(t, 1, slog.LevelDebug, union{}.member(0, 2, signed))}.grown(t, 1, signed)
-	u.settled(t) // before west starts, so that east can only dial the relay
-	u[0] = append(u[0], u[0].start(t, 1, slog.LevelDebug, u.member(0, 2, signed)))
-	u.settled(t)
-	u[0].settled(t, 4)
+	u := topo.Supercluster{topo.StartClusterLogging(t, 1, slog.LevelDebug, topo.Supercluster{}.Member(0, 2, signed))}.Grow(t, 1, signed)
+	u.WaitForGateways(t) // before west starts, so that east can only dial the relay
+	u[0] = append(u[0], u[0].Start(t, 1, slog.LevelDebug, u.Member(0, 2, signed)))
+	u.WaitForGateways(t)
+	u[0].WaitForRoutes(t, 4)
 	r.relay, r.west, r.east = u[0][0], u[0][1], u[1][0]
 	return r
 }

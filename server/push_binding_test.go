@@ -7,6 +7,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"dunlin/internal/testkit"
+	"dunlin/internal/testkit/topo"
 	"dunlin/server"
 )
 
@@ -23,20 +24,20 @@ func TestOnlyLiteralSubscriptionBinds(t *testing.T) {
 					streams(t, o)
 				}
 			})
-			return connect(t, n[0], ""), connect(t, n[1], ""), ""
+			return testkit.ConnectAs(t, n[0], ""), testkit.ConnectAs(t, n[1], ""), ""
 		},
 		"gateway": func(t *testing.T) (near, far *nats.Conn, prefix string) {
-			u := unite(t, 2, 1, func(c, _ int, o *server.Options) {
+			u := topo.StartSupercluster(t, 2, 1, func(c, _ int, o *server.Options) {
 				if c == 0 {
 					streams(t, o)
 				}
 			})
-			u.settled(t)
-			return connect(t, u[0][0], ""), connect(t, u[1][0], ""), ""
+			u.WaitForGateways(t)
+			return testkit.ConnectAs(t, u[0][0], ""), testkit.ConnectAs(t, u[1][0], ""), ""
 		},
 		"leaf node": func(t *testing.T) (near, far *nats.Conn, prefix string) {
-			h := hub(t, "H", func(o *server.Options) { streams(t, o) })
-			return connect(t, h, ""), connect(t, leafOf(t, "L", nil, h), ""), ""
+			h := topo.StartHub(t, "H", func(o *server.Options) { streams(t, o) })
+			return testkit.ConnectAs(t, h, ""), testkit.ConnectAs(t, topo.StartLeaf(t, "L", nil, h), ""), ""
 		},
 		"import": func(t *testing.T) (near, far *nats.Conn, prefix string) {
 			o := &server.Options{}
@@ -44,7 +45,7 @@ func TestOnlyLiteralSubscriptionBinds(t *testing.T) {
 			streams(t, o)
 			o.Accounts[0].JetStream = new(server.AccountStreams)
 			s := testkit.Start(t, o)
-			return connect(t, s, "a"), connect(t, s, "b"), "from.a."
+			return testkit.ConnectAs(t, s, "a"), testkit.ConnectAs(t, s, "b"), "from.a."
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

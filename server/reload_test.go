@@ -26,16 +26,7 @@ import (
 	"dunlin/server"
 )
 
-// reload applies a changed copy of opts, and returns the copy.
-func reload(t *testing.T, s *testkit.Server, opts *server.Options, change func(o *server.Options)) *server.Options {
-	t.Helper()
-	next := testkit.Local(opts)
-	change(next)
-	if err := s.ReloadOptions(next); err != nil {
-		t.Fatalf("reload: %v", err)
-	}
-	return next
-}
+var reload = testkit.Reload
 
 func wantRest(t *testing.T, c *testkit.Client, want ...string) {
 	t.Helper()

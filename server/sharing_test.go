@@ -15,6 +15,7 @@ import (
 
 	"dunlin/internal/proto/sysapi"
 	"dunlin/internal/testkit"
+	"dunlin/internal/testkit/topo"
 	"dunlin/server"
 )
 
@@ -38,10 +39,7 @@ func sharers(o *server.Options) {
 	}
 }
 
-func sharer(t *testing.T, s *testkit.Server, user string) *testkit.Client {
-	t.Helper()
-	return testkit.Join(t, s.Address(), `"verbose":false,"headers":true,"no_responders":true,"user":"`+user+`","pass":"`+user+`"`)
-}
+var sharer = testkit.JoinAs
 
 func TestSharing(t *testing.T) {
 	one := &server.Options{}
@@ -173,11 +171,11 @@ func TestServiceLatencyOverServers(t *testing.T) {
 		o.Accounts[0].Exports[1].Latency = &server.Latency{Subject: "times", Sampling: 100}
 	}
 	n := form(t, 2, func(_ int, o *server.Options) { measured(o) })
-	u := unite(t, 2, 1, func(_, _ int, o *server.Options) { measured(o) })
-	u.settled(t)
+	u := topo.StartSupercluster(t, 2, 1, func(_, _ int, o *server.Options) { measured(o) })
+	u.WaitForGateways(t)
 	for name, at := range map[string][2]*testkit.Server{"a cluster": {n[0], n[1]}, "two clusters": {u[0][0], u[1][0]}} {
 		t.Run(name, func(t *testing.T) {
-			asks, answers := connect(t, at[0], "b"), connect(t, at[1], "a")
+			asks, answers := testkit.ConnectAs(t, at[0], "b"), testkit.ConnectAs(t, at[1], "a")
 			times, err := answers.SubscribeSync("times")
 			if err != nil {
 				t.Fatal(err)
@@ -210,7 +208,7 @@ func TestImportRenamedUnderLoad(t *testing.T) {
 	o := &server.Options{}
 	sharers(o)
 	s := testkit.Start(t, o)
-	from, to := connect(t, s, "a"), connect(t, s, "b")
+	from, to := testkit.ConnectAs(t, s, "a"), testkit.ConnectAs(t, s, "b")
 	got, err := to.SubscribeSync("*.*.ev.>")
 	if err != nil {
 		t.Fatal(err)

@@ -18,24 +18,24 @@ func TestStreamsOutOfFiles(t *testing.T) {
 	testkit.NothingLeft(t)
 	const files, msgs = 64, 100
 	s := startChild(t, childOrder{Files: files, Options: server.Options{JetStream: true, StoreDir: t.TempDir()}})
-	nc := must[*nats.Conn](t)(nats.Connect("nats://" + s.addr))
+	nc := testkit.Must[*nats.Conn](t)(nats.Connect("nats://" + s.addr))
 	defer nc.Close()
-	js := must[jetstream.JetStream](t)(jetstream.New(nc))
+	js := testkit.Must[jetstream.JetStream](t)(jetstream.New(nc))
 	ctx := t.Context()
-	stream := must[jetstream.Stream](t)(js.CreateStream(ctx, jetstream.StreamConfig{Name: "S", Subjects: []string{"s"}}))
+	stream := testkit.Must[jetstream.Stream](t)(js.CreateStream(ctx, jetstream.StreamConfig{Name: "S", Subjects: []string{"s"}}))
 	var crowd []net.Conn
 	for range files {
-		crowd = append(crowd, must[net.Conn](t)(net.DialTimeout("tcp", s.addr, testkit.Patience)))
+		crowd = append(crowd, testkit.Must[net.Conn](t)(net.DialTimeout("tcp", s.addr, testkit.Patience)))
 	}
 	testkit.Eventually(t, "the server has no file left", func() bool { return s.logged("Cannot accept a client") > 0 })
 	for i := range msgs { // more than can wait in memory
-		must[*jetstream.PubAck](t)(js.Publish(ctx, "s", fmt.Appendf(make([]byte, 16<<10), "%d", i)))
+		testkit.Must[*jetstream.PubAck](t)(js.Publish(ctx, "s", fmt.Appendf(make([]byte, 16<<10), "%d", i)))
 	}
 	for _, nc := range crowd {
 		_ = nc.Close()
 	}
 	for i := range msgs {
-		m := must[*jetstream.RawStreamMsg](t)(stream.GetMsg(ctx, uint64(i+1)))
+		m := testkit.Must[*jetstream.RawStreamMsg](t)(stream.GetMsg(ctx, uint64(i+1)))
 		if got := string(m.Data[16<<10:]); got != fmt.Sprint(i) {
 			t.Fatalf("message %d is %q", i, got)
 		}

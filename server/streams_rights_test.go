@@ -22,9 +22,9 @@ func TestConsumersWriteOnlyWhereTheirCreatorMay(t *testing.T) {
 			Publish: &server.Subjects{Allow: api}, Subscribe: &server.Subjects{Allow: []string{"_INBOX.>"}},
 		}},
 	}}})
-	all := streamsOf(t, s, nats.UserInfo("all", "p"))
+	all := testkit.JetStream(t, s, nats.UserInfo("all", "p"))
 	for name, subject := range map[string]string{"S": "s.>", "LEDGER": "ledger.>"} {
-		must[jetstream.Stream](t)(all.CreateStream(t.Context(), jetstream.StreamConfig{Name: name, Subjects: []string{subject}}))
+		testkit.Must[jetstream.Stream](t)(all.CreateStream(t.Context(), jetstream.StreamConfig{Name: name, Subjects: []string{subject}}))
 	}
 	for _, c := range []struct {
 		user, to string
@@ -33,13 +33,13 @@ func TestConsumersWriteOnlyWhereTheirCreatorMay(t *testing.T) {
 		{"all", "ledger.x", true}, {"reads", "ledger.x", false}, {"reads", "news.x", true}, {"reads", "out.x", true},
 		{"inbox", "ledger.x", false}, {"inbox", "news.x", false}, {"inbox", "out.x", true}, {"inbox", nats.NewInbox(), true},
 	} {
-		js := streamsOf(t, s, nats.UserInfo(c.user, "p"))
+		js := testkit.JetStream(t, s, nats.UserInfo(c.user, "p"))
 		_, err := js.CreatePushConsumer(t.Context(), "S", jetstream.ConsumerConfig{Durable: "c", DeliverSubject: c.to})
 		if err == nil != c.allowed || err != nil && !strings.Contains(err.Error(), "permissions violation for delivery") {
 			t.Errorf("%s makes a consumer that delivers to %s: %v", c.user, c.to, err)
 		}
 		if err == nil {
-			_, err = streamsOf(t, s, nats.UserInfo("inbox", "p")).UpdatePushConsumer(t.Context(), "S", jetstream.ConsumerConfig{Durable: "c", DeliverSubject: "ledger.y"})
+			_, err = testkit.JetStream(t, s, nats.UserInfo("inbox", "p")).UpdatePushConsumer(t.Context(), "S", jetstream.ConsumerConfig{Durable: "c", DeliverSubject: "ledger.y"})
 			if err == nil {
 				t.Errorf("the consumer of %s can be led to a stream by a client that may not publish there", c.user)
 			}

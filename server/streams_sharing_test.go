@@ -25,22 +25,22 @@ func TestPullFromAnotherAccount(t *testing.T) {
 	}`), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	opts := must[*server.Options](t)(server.LoadOptions(file))
+	opts := testkit.Must[*server.Options](t)(server.LoadOptions(file))
 	opts.JetStream, opts.StoreDir = true, t.TempDir()
 	s := testkit.Start(t, opts)
 	const count = 5
-	shop := streamsOf(t, s, nats.UserInfo("shop", "p"))
-	must[jetstream.Stream](t)(shop.CreateStream(t.Context(), jetstream.StreamConfig{Name: "JOBS", Subjects: []string{"jobs"}, AllowDirect: true}))
-	own := must[jetstream.Consumer](t)(shop.CreateConsumer(t.Context(), "JOBS", jetstream.ConsumerConfig{Durable: "w", AckPolicy: jetstream.AckExplicitPolicy}))
+	shop := testkit.JetStream(t, s, nats.UserInfo("shop", "p"))
+	testkit.Must[jetstream.Stream](t)(shop.CreateStream(t.Context(), jetstream.StreamConfig{Name: "JOBS", Subjects: []string{"jobs"}, AllowDirect: true}))
+	own := testkit.Must[jetstream.Consumer](t)(shop.CreateConsumer(t.Context(), "JOBS", jetstream.ConsumerConfig{Durable: "w", AckPolicy: jetstream.AckExplicitPolicy}))
 	for i := range count {
-		must[*jetstream.PubAck](t)(shop.Publish(t.Context(), "jobs", fmt.Append(nil, i)))
+		testkit.Must[*jetstream.PubAck](t)(shop.Publish(t.Context(), "jobs", fmt.Append(nil, i)))
 	}
 
-	nc := must[*nats.Conn](t)(nats.Connect(s.ClientURL(), nats.UserInfo("work", "p")))
+	nc := testkit.Must[*nats.Conn](t)(nats.Connect(s.ClientURL(), nats.UserInfo("work", "p")))
 	defer nc.Close()
-	work := must[jetstream.JetStream](t)(jetstream.NewWithAPIPrefix(nc, "$JS.SHOP.API"))
-	c := must[jetstream.Consumer](t)(work.Consumer(t.Context(), "JOBS", "w"))
-	jobs := must[jetstream.MessageBatch](t)(c.Fetch(count, jetstream.FetchMaxWait(testkit.Patience)))
+	work := testkit.Must[jetstream.JetStream](t)(jetstream.NewWithAPIPrefix(nc, "$JS.SHOP.API"))
+	c := testkit.Must[jetstream.Consumer](t)(work.Consumer(t.Context(), "JOBS", "w"))
+	jobs := testkit.Must[jetstream.MessageBatch](t)(c.Fetch(count, jetstream.FetchMaxWait(testkit.Patience)))
 	got := 0
 	for m := range jobs.Messages() {
 		if want := fmt.Sprint(got); string(m.Data()) != want {
@@ -54,24 +54,24 @@ func TestPullFromAnotherAccount(t *testing.T) {
 	if err := jobs.Error(); got != count || err != nil {
 		t.Errorf("%d jobs in one pull, want %d: %v", got, count, err)
 	}
-	if info := must[*jetstream.ConsumerInfo](t)(own.Info(t.Context())); info.NumAckPending != 0 || info.NumRedelivered != 0 {
+	if info := testkit.Must[*jetstream.ConsumerInfo](t)(own.Info(t.Context())); info.NumAckPending != 0 || info.NumRedelivered != 0 {
 		t.Errorf("%d unacknowledged, %d delivered again", info.NumAckPending, info.NumRedelivered)
 	}
 	// A pull without messages ends with its status.
-	if none := must[jetstream.MessageBatch](t)(c.FetchNoWait(count)); len(none.Messages()) > 0 || none.Error() != nil {
+	if none := testkit.Must[jetstream.MessageBatch](t)(c.FetchNoWait(count)); len(none.Messages()) > 0 || none.Error() != nil {
 		t.Errorf("a pull from an empty queue: %v", none.Error())
 	}
 
-	sub := must[*nats.Subscription](t)(nc.SubscribeSync("copy"))
+	sub := testkit.Must[*nats.Subscription](t)(nc.SubscribeSync("copy"))
 	if err := nc.PublishRequest("$JS.SHOP.API.DIRECT.GET.JOBS", "copy", []byte(`{"seq":1,"batch":5}`)); err != nil {
 		t.Fatal(err)
 	}
 	for i := range count {
-		if m := must[*nats.Msg](t)(sub.NextMsg(testkit.Patience)); string(m.Data) != fmt.Sprint(i) {
+		if m := testkit.Must[*nats.Msg](t)(sub.NextMsg(testkit.Patience)); string(m.Data) != fmt.Sprint(i) {
 			t.Errorf("message %d of a batch is %q", i, m.Data)
 		}
 	}
-	if end := must[*nats.Msg](t)(sub.NextMsg(testkit.Patience)); end.Header.Get("Status") != "204" {
+	if end := testkit.Must[*nats.Msg](t)(sub.NextMsg(testkit.Patience)); end.Header.Get("Status") != "204" {
 		t.Errorf("a batch ends with %v", end.Header)
 	}
 }

@@ -20,66 +20,35 @@ import (
 	"dunlin/server"
 )
 
-// withStreams returns a server with streams in dir, and a client.
-func withStreams(t *testing.T, dir string) (*testkit.Server, jetstream.JetStream) {
-	t.Helper()
-	s := testkit.Start(t, &server.Options{JetStream: true, StoreDir: dir, HTTPPort: -1})
-	return s, streamsOf(t, s)
-}
-
-func streamsOf(t *testing.T, s *testkit.Server, options ...nats.Option) jetstream.JetStream {
-	t.Helper()
-	nc, err := nats.Connect(s.ClientURL(), options...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(nc.Close)
-	js, err := jetstream.New(nc)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return js
-}
-
-func must[T any](t *testing.T) func(v T, err error) T {
-	return func(v T, err error) T {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-		return v
-	}
-}
-
 // TestStreamsOutliveTheServer: a new server with the same folder knows everything that was published, read and
 // acknowledged.
 func TestStreamsOutliveTheServer(t *testing.T) {
 	testkit.NothingLeft(t)
 	ctx, dir := t.Context(), t.TempDir()
-	s, js := withStreams(t, dir)
-	stream := must[jetstream.Stream](t)(js.CreateStream(ctx, jetstream.StreamConfig{Name: "ORDERS", Subjects: []string{"orders.>"}}))
+	s, js := testkit.StartStreams(t, dir)
+	stream := testkit.Must[jetstream.Stream](t)(js.CreateStream(ctx, jetstream.StreamConfig{Name: "ORDERS", Subjects: []string{"orders.>"}}))
 	for i := range 10 {
-		if ack := must[*jetstream.PubAck](t)(js.Publish(ctx, "orders.new", fmt.Append(nil, i))); ack.Sequence != uint64(i+1) {
+		if ack := testkit.Must[*jetstream.PubAck](t)(js.Publish(ctx, "orders.new", fmt.Append(nil, i))); ack.Sequence != uint64(i+1) {
 			t.Fatalf("message %d has the sequence %d", i, ack.Sequence)
 		}
 	}
-	c := must[jetstream.Consumer](t)(stream.CreateOrUpdateConsumer(ctx, jetstream.ConsumerConfig{Durable: "work", AckPolicy: jetstream.AckExplicitPolicy}))
+	c := testkit.Must[jetstream.Consumer](t)(stream.CreateOrUpdateConsumer(ctx, jetstream.ConsumerConfig{Durable: "work", AckPolicy: jetstream.AckExplicitPolicy}))
 	for range 4 {
-		if err := must[jetstream.Msg](t)(c.Next()).DoubleAck(ctx); err != nil {
+		if err := testkit.Must[jetstream.Msg](t)(c.Next()).DoubleAck(ctx); err != nil {
 			t.Fatal(err)
 		}
 	}
-	kv := must[jetstream.KeyValue](t)(js.CreateKeyValue(ctx, jetstream.KeyValueConfig{Bucket: "B"}))
-	must[uint64](t)(kv.PutString(ctx, "key", "value"))
+	kv := testkit.Must[jetstream.KeyValue](t)(js.CreateKeyValue(ctx, jetstream.KeyValueConfig{Bucket: "B"}))
+	testkit.Must[uint64](t)(kv.PutString(ctx, "key", "value"))
 	s.Shutdown()
 
-	_, js = withStreams(t, dir)
-	c = must[jetstream.Consumer](t)(js.Consumer(ctx, "ORDERS", "work"))
-	if m := must[jetstream.Msg](t)(c.Next()); string(m.Data()) != "4" {
+	_, js = testkit.StartStreams(t, dir)
+	c = testkit.Must[jetstream.Consumer](t)(js.Consumer(ctx, "ORDERS", "work"))
+	if m := testkit.Must[jetstream.Msg](t)(c.Next()); string(m.Data()) != "4" {
 		t.Errorf("the next message is %q", m.Data())
 	}
-	kv = must[jetstream.KeyValue](t)(js.KeyValue(ctx, "B"))
-	if e := must[jetstream.KeyValueEntry](t)(kv.Get(ctx, "key")); string(e.Value()) != "value" {
+	kv = testkit.Must[jetstream.KeyValue](t)(js.KeyValue(ctx, "B"))
+	if e := testkit.Must[jetstream.KeyValueEntry](t)(kv.Get(ctx, "key")); string(e.Value()) != "value" {
 		t.Errorf("the value is %q", e.Value())
 	}
 }
@@ -88,19 +57,19 @@ func TestStreamsOutliveTheServer(t *testing.T) {
 // ended. It does not have to wait for missing heartbeats.
 func TestConsumersInMemoryEndWithTheServer(t *testing.T) {
 	ctx, dir := t.Context(), t.TempDir()
-	s, js := withStreams(t, dir)
-	must[jetstream.Stream](t)(js.CreateStream(ctx, jetstream.StreamConfig{Name: "S", Subjects: []string{"s"}}))
-	must[jetstream.PushConsumer](t)(js.CreatePushConsumer(ctx, "S", jetstream.ConsumerConfig{
+	s, js := testkit.StartStreams(t, dir)
+	testkit.Must[jetstream.Stream](t)(js.CreateStream(ctx, jetstream.StreamConfig{Name: "S", Subjects: []string{"s"}}))
+	testkit.Must[jetstream.PushConsumer](t)(js.CreatePushConsumer(ctx, "S", jetstream.ConsumerConfig{
 		Name: "c", DeliverSubject: "to.me", AckPolicy: jetstream.AckNonePolicy, MemoryStorage: true, IdleHeartbeat: time.Hour,
 	}))
 	s.Shutdown()
 
-	_, js = withStreams(t, dir)
+	_, js = testkit.StartStreams(t, dir)
 	if _, err := js.PushConsumer(ctx, "S", "c"); !errors.Is(err, jetstream.ErrConsumerNotFound) {
 		t.Errorf("after the restart: %v", err)
 	}
-	sub := must[*nats.Subscription](t)(js.Conn().SubscribeSync("to.me"))
-	m := must[*nats.Msg](t)(sub.NextMsg(testkit.Patience))
+	sub := testkit.Must[*nats.Subscription](t)(js.Conn().SubscribeSync("to.me"))
+	m := testkit.Must[*nats.Msg](t)(sub.NextMsg(testkit.Patience))
 	if m.Header.Get("Nats-Last-Consumer") == "" || m.Header.Get("Description") != "Idle Heartbeat" {
 		t.Errorf("the subscriber gets %v", m.Header)
 	}
@@ -130,13 +99,13 @@ func TestStreamsOfARemovedAccount(t *testing.T) {
 	}
 	accounts("A", "B")(opts)
 	s := testkit.StartLogging(t, opts, slog.LevelInfo)
-	must[jetstream.Stream](t)(streamsOf(t, s, nats.UserInfo("a", "p")).CreateStream(t.Context(), jetstream.StreamConfig{Name: "S", Subjects: []string{"s"}}))
-	must[*jetstream.PubAck](t)(streamsOf(t, s, nats.UserInfo("a", "p")).Publish(t.Context(), "s", nil))
+	testkit.Must[jetstream.Stream](t)(testkit.JetStream(t, s, nats.UserInfo("a", "p")).CreateStream(t.Context(), jetstream.StreamConfig{Name: "S", Subjects: []string{"s"}}))
+	testkit.Must[*jetstream.PubAck](t)(testkit.JetStream(t, s, nats.UserInfo("a", "p")).Publish(t.Context(), "s", nil))
 
 	without := reload(t, s, opts, accounts("B"))
 	s.Log.Wait(t, `WRN Streams of account "A" stay on disk but are unavailable (1): the configuration does not have this account`)
 	reload(t, s, without, accounts("A", "B"))
-	if ack := must[*jetstream.PubAck](t)(streamsOf(t, s, nats.UserInfo("a", "p")).Publish(t.Context(), "s", nil)); ack.Sequence != 2 {
+	if ack := testkit.Must[*jetstream.PubAck](t)(testkit.JetStream(t, s, nats.UserInfo("a", "p")).Publish(t.Context(), "s", nil)); ack.Sequence != 2 {
 		t.Errorf("after the account was added again, a message has sequence %d, want 2", ack.Sequence)
 	}
 }
@@ -144,7 +113,7 @@ func TestStreamsOfARemovedAccount(t *testing.T) {
 // TestOneFolderOneServer: the error of the second server names the first one.
 func TestOneFolderOneServer(t *testing.T) {
 	dir := t.TempDir()
-	withStreams(t, dir)
+	testkit.StartStreams(t, dir)
 	s, _ := testkit.New(t, &server.Options{JetStream: true, StoreDir: dir}, 0)
 	if err := s.Start(); err == nil || !strings.Contains(err.Error(), fmt.Sprint("process ", os.Getpid())) {
 		t.Errorf("a second server: %v", err)
@@ -170,7 +139,7 @@ func TestForeignStreamsAreLeftAlone(t *testing.T) {
 	if err := os.MkdirAll(foreign, 0o700); err != nil {
 		t.Fatal(err)
 	}
-	s, js := withStreams(t, dir)
+	s, js := testkit.StartStreams(t, dir)
 	if _, err := js.AccountInfo(t.Context()); !errors.Is(err, jetstream.ErrJetStreamNotEnabled) {
 		t.Errorf("account info: %v", err)
 	}
@@ -193,7 +162,7 @@ func TestReloadOfStreams(t *testing.T) {
 	testkit.NothingLeft(t)
 	opts := &server.Options{}
 	s := testkit.Start(t, opts)
-	js := streamsOf(t, s)
+	js := testkit.JetStream(t, s)
 	ctx, cancel := context.WithTimeout(t.Context(), testkit.Patience)
 	defer cancel()
 	if _, err := js.AccountInfo(ctx); !errors.Is(err, jetstream.ErrJetStreamNotEnabled) {
@@ -225,11 +194,11 @@ func TestReloadOfStreamLimits(t *testing.T) {
 	testkit.NothingLeft(t)
 	opts := &server.Options{JetStream: true, StoreDir: t.TempDir()}
 	s := testkit.Start(t, opts)
-	nc := must[*nats.Conn](t)(nats.Connect(s.ClientURL()))
+	nc := testkit.Must[*nats.Conn](t)(nats.Connect(s.ClientURL()))
 	t.Cleanup(nc.Close)
 	ask := func(subject, body string, header nats.Header) string {
 		t.Helper()
-		return string(must[*nats.Msg](t)(nc.RequestMsg(&nats.Msg{Subject: subject, Header: header, Data: []byte(body)}, testkit.Patience)).Data)
+		return string(testkit.Must[*nats.Msg](t)(nc.RequestMsg(&nats.Msg{Subject: subject, Header: header, Data: []byte(body)}, testkit.Patience)).Data)
 	}
 	member := func(id string, seq int) nats.Header {
 		return nats.Header{"Nats-Batch-Id": {id}, "Nats-Batch-Sequence": {strconv.Itoa(seq)}}
@@ -292,13 +261,13 @@ func TestStreamsOfAccounts(t *testing.T) {
 	}
 	s := testkit.Start(t, opts)
 	ctx := t.Context()
-	if _, err := streamsOf(t, s, nats.UserInfo("c", "c")).AccountInfo(ctx); !errors.Is(err, jetstream.ErrJetStreamNotEnabledForAccount) {
+	if _, err := testkit.JetStream(t, s, nats.UserInfo("c", "c")).AccountInfo(ctx); !errors.Is(err, jetstream.ErrJetStreamNotEnabledForAccount) {
 		t.Errorf("account C: %v", err)
 	}
-	js := streamsOf(t, s, nats.UserInfo("a", "a"))
-	must[jetstream.Stream](t)(js.CreateStream(ctx, jetstream.StreamConfig{Name: "O", Subjects: []string{"o"}}))
-	must[*jetstream.PubAck](t)(js.Publish(ctx, "o", []byte("x")))
-	copies := must[jetstream.Stream](t)(streamsOf(t, s, nats.UserInfo("b", "b")).CreateStream(ctx, jetstream.StreamConfig{
+	js := testkit.JetStream(t, s, nats.UserInfo("a", "a"))
+	testkit.Must[jetstream.Stream](t)(js.CreateStream(ctx, jetstream.StreamConfig{Name: "O", Subjects: []string{"o"}}))
+	testkit.Must[*jetstream.PubAck](t)(js.Publish(ctx, "o", []byte("x")))
+	copies := testkit.Must[jetstream.Stream](t)(testkit.JetStream(t, s, nats.UserInfo("b", "b")).CreateStream(ctx, jetstream.StreamConfig{
 		Name: "M", Mirror: &jetstream.StreamSource{Name: "O", External: &jetstream.ExternalStream{APIPrefix: "JS.a", DeliverPrefix: "to.b"}},
 	}))
 	testkit.Eventually(t, "the message is copied", func() bool {
@@ -319,21 +288,21 @@ func TestStreamsOfAnotherAccount(t *testing.T) {
 	}
 	s := testkit.Start(t, opts)
 	ctx := t.Context()
-	js := streamsOf(t, s, nats.UserInfo("a", "a"))
-	must[jetstream.Stream](t)(js.CreateStream(ctx, jetstream.StreamConfig{Name: "O", Subjects: []string{"o.*"}}))
-	must[jetstream.Consumer](t)(js.CreateConsumer(ctx, "O", jetstream.ConsumerConfig{Durable: "c", AckPolicy: jetstream.AckExplicitPolicy}))
+	js := testkit.JetStream(t, s, nats.UserInfo("a", "a"))
+	testkit.Must[jetstream.Stream](t)(js.CreateStream(ctx, jetstream.StreamConfig{Name: "O", Subjects: []string{"o.*"}}))
+	testkit.Must[jetstream.Consumer](t)(js.CreateConsumer(ctx, "O", jetstream.ConsumerConfig{Durable: "c", AckPolicy: jetstream.AckExplicitPolicy}))
 	want := []string{"one", "", "three"}
 	for i, text := range want {
-		must[*jetstream.PubAck](t)(js.Publish(ctx, fmt.Sprint("o.", i), []byte(text)))
+		testkit.Must[*jetstream.PubAck](t)(js.Publish(ctx, fmt.Sprint("o.", i), []byte(text)))
 	}
 
-	js = streamsOf(t, s, nats.UserInfo("u", "u"))
+	js = testkit.JetStream(t, s, nats.UserInfo("u", "u"))
 	var c jetstream.Consumer
 	for range 20 { // the first response counts
-		must[*jetstream.AccountInfo](t)(js.AccountInfo(ctx))
-		c = must[jetstream.Consumer](t)(js.Consumer(ctx, "O", "c"))
+		testkit.Must[*jetstream.AccountInfo](t)(js.AccountInfo(ctx))
+		c = testkit.Must[jetstream.Consumer](t)(js.Consumer(ctx, "O", "c"))
 	}
-	messages := must[jetstream.MessageBatch](t)(c.Fetch(len(want), jetstream.FetchMaxWait(testkit.Patience)))
+	messages := testkit.Must[jetstream.MessageBatch](t)(c.Fetch(len(want), jetstream.FetchMaxWait(testkit.Patience)))
 	got := 0
 	for m := range messages.Messages() {
 		if subject := fmt.Sprint("o.", got); m.Subject() != subject || string(m.Data()) != want[got] {
@@ -356,18 +325,18 @@ func TestStreamsOfAnotherAccount(t *testing.T) {
 // message.
 func TestConsumersAnswerBeforeTheyDeliver(t *testing.T) {
 	ctx := t.Context()
-	_, js := withStreams(t, t.TempDir())
-	must[jetstream.Stream](t)(js.CreateStream(ctx, jetstream.StreamConfig{Name: "S", Subjects: []string{"s"}}))
-	must[*jetstream.PubAck](t)(js.Publish(ctx, "s", []byte("stored")))
-	all := must[*nats.Subscription](t)(js.Conn().SubscribeSync("to.>"))
+	_, js := testkit.StartStreams(t, t.TempDir())
+	testkit.Must[jetstream.Stream](t)(js.CreateStream(ctx, jetstream.StreamConfig{Name: "S", Subjects: []string{"s"}}))
+	testkit.Must[*jetstream.PubAck](t)(js.Publish(ctx, "s", []byte("stored")))
+	all := testkit.Must[*nats.Subscription](t)(js.Conn().SubscribeSync("to.>"))
 	for i := range 50 {
-		must[*nats.Subscription](t)(js.Conn().SubscribeSync(fmt.Sprint("to.", i))) // binds the consumer
+		testkit.Must[*nats.Subscription](t)(js.Conn().SubscribeSync(fmt.Sprint("to.", i))) // binds the consumer
 		create := fmt.Sprintf(`{"stream_name":"S","config":{"name":"c%d","deliver_subject":"to.%d"}}`, i, i)
 		if err := js.Conn().PublishRequest(fmt.Sprint("$JS.API.CONSUMER.CREATE.S.c", i), "to.me", []byte(create)); err != nil {
 			t.Fatal(err)
 		}
 		for _, want := range []string{"consumer_create_response", "stored"} {
-			if m := must[*nats.Msg](t)(all.NextMsg(testkit.Patience)); !strings.Contains(string(m.Data), want) {
+			if m := testkit.Must[*nats.Msg](t)(all.NextMsg(testkit.Patience)); !strings.Contains(string(m.Data), want) {
 				t.Fatalf("consumer %d: %q came before %s", i, m.Data, want)
 			}
 		}
@@ -378,8 +347,8 @@ func TestConsumersAnswerBeforeTheyDeliver(t *testing.T) {
 // them sets its deliver subject.
 func TestOneConsumerForAllWhoCreateIt(t *testing.T) {
 	ctx := t.Context()
-	_, js := withStreams(t, t.TempDir())
-	must[jetstream.Stream](t)(js.CreateStream(ctx, jetstream.StreamConfig{Name: "S", Subjects: []string{"s"}}))
+	_, js := testkit.StartStreams(t, t.TempDir())
+	testkit.Must[jetstream.Stream](t)(js.CreateStream(ctx, jetstream.StreamConfig{Name: "S", Subjects: []string{"s"}}))
 	results := make(chan error)
 	for i := range 10 {
 		go func() {
@@ -403,10 +372,10 @@ func TestOneConsumerForAllWhoCreateIt(t *testing.T) {
 // TestWhatStreamsCannotDoTheySay: every request gets a response, even if it is not supported.
 func TestWhatStreamsCannotDoTheySay(t *testing.T) {
 	ctx := t.Context()
-	_, js := withStreams(t, t.TempDir())
-	must[jetstream.Stream](t)(js.CreateStream(ctx, jetstream.StreamConfig{Name: "S", Subjects: []string{"s"}}))
+	_, js := testkit.StartStreams(t, t.TempDir())
+	testkit.Must[jetstream.Stream](t)(js.CreateStream(ctx, jetstream.StreamConfig{Name: "S", Subjects: []string{"s"}}))
 	nc := js.Conn()
-	answers := must[*nats.Subscription](t)(nc.SubscribeSync("answer.>"))
+	answers := testkit.Must[*nats.Subscription](t)(nc.SubscribeSync("answer.>"))
 	batch := nats.Header{"Nats-Batch-Id": {"b"}, "Nats-Batch-Sequence": {"1"}}
 	for _, c := range []struct {
 		to, reply, body string
@@ -422,11 +391,11 @@ func TestWhatStreamsCannotDoTheySay(t *testing.T) {
 		if err := nc.PublishMsg(&nats.Msg{Subject: c.to, Reply: c.reply, Header: c.header, Data: []byte(c.body)}); err != nil {
 			t.Fatal(err)
 		}
-		if m := must[*nats.Msg](t)(answers.NextMsg(testkit.Patience)); m.Subject != c.reply || !strings.Contains(string(m.Data), c.want) {
+		if m := testkit.Must[*nats.Msg](t)(answers.NextMsg(testkit.Patience)); m.Subject != c.reply || !strings.Contains(string(m.Data), c.want) {
 			t.Errorf("%s: %s %s; want %s", c.to, m.Subject, m.Data, c.want)
 		}
 	}
-	if info := must[*jetstream.StreamInfo](t)(must[jetstream.Stream](t)(js.Stream(ctx, "S")).Info(ctx)); info.State.Msgs != 0 {
+	if info := testkit.Must[*jetstream.StreamInfo](t)(testkit.Must[jetstream.Stream](t)(js.Stream(ctx, "S")).Info(ctx)); info.State.Msgs != 0 {
 		t.Errorf("%d messages were stored", info.State.Msgs)
 	}
 }
@@ -435,19 +404,19 @@ func TestWhatStreamsCannotDoTheySay(t *testing.T) {
 func TestAPurgeGivesTheDiskItsSpaceBack(t *testing.T) {
 	t.Parallel()
 	ctx, dir := t.Context(), t.TempDir()
-	_, js := withStreams(t, dir)
-	stream := must[jetstream.Stream](t)(js.CreateStream(ctx, jetstream.StreamConfig{Name: "S", Subjects: []string{"s"}}))
+	_, js := testkit.StartStreams(t, dir)
+	stream := testkit.Must[jetstream.Stream](t)(js.CreateStream(ctx, jetstream.StreamConfig{Name: "S", Subjects: []string{"s"}}))
 	large := make([]byte, 1<<20-100)
 	for range 130 {
-		must[jetstream.PubAckFuture](t)(js.PublishAsync("s", large))
+		testkit.Must[jetstream.PubAckFuture](t)(js.PublishAsync("s", large))
 	}
 	<-js.PublishAsyncComplete()
 	if err := stream.Purge(ctx); err != nil {
 		t.Fatal(err)
 	}
 	testkit.Eventually(t, "no file of the old messages", func() bool {
-		must[*jetstream.PubAck](t)(js.Publish(ctx, "s", nil))
-		files := must[[]string](t)(filepath.Glob(filepath.Join(dir, "streams", "messages", "*", "*.seg")))
+		testkit.Must[*jetstream.PubAck](t)(js.Publish(ctx, "s", nil))
+		files := testkit.Must[[]string](t)(filepath.Glob(filepath.Join(dir, "streams", "messages", "*", "*.seg")))
 		size := int64(0)
 		for _, name := range files {
 			if info, err := os.Stat(name); err == nil {

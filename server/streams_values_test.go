@@ -6,17 +6,19 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"dunlin/internal/testkit"
+
 	"github.com/nats-io/nats.go/jetstream"
 )
 
 // TestKeysAreListedWhileTheyChange: a key that gets a new value while a client lists all keys is listed exactly once.
 func TestKeysAreListedWhileTheyChange(t *testing.T) {
 	ctx := t.Context()
-	_, js := withStreams(t, t.TempDir())
-	kv := must[jetstream.KeyValue](t)(js.CreateKeyValue(ctx, jetstream.KeyValueConfig{Bucket: "B"}))
+	_, js := testkit.StartStreams(t, t.TempDir())
+	kv := testkit.Must[jetstream.KeyValue](t)(js.CreateKeyValue(ctx, jetstream.KeyValueConfig{Bucket: "B"}))
 	const all = 300
 	for i := range all {
-		must[uint64](t)(kv.PutString(ctx, fmt.Sprint("k", i), "0"))
+		testkit.Must[uint64](t)(kv.PutString(ctx, fmt.Sprint("k", i), "0"))
 	}
 	var stop atomic.Bool
 	var writers sync.WaitGroup
@@ -34,7 +36,7 @@ func TestKeysAreListedWhileTheyChange(t *testing.T) {
 	defer stop.Store(true)
 	for range 30 {
 		keys := map[string]int{}
-		list := must[jetstream.KeyLister](t)(kv.ListKeys(ctx))
+		list := testkit.Must[jetstream.KeyLister](t)(kv.ListKeys(ctx))
 		for key := range list.Keys() {
 			keys[key]++
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"dunlin/internal/testkit"
+	"dunlin/internal/testkit/topo"
 	"dunlin/server"
 )
 
@@ -16,11 +17,11 @@ import (
 // create a stream in the other one, and use it. Without placement, a stream is created near the client.
 func TestStreamsOfJoinedClusters(t *testing.T) {
 	t.Parallel()
-	u := unite(t, 2, 3, func(_, _ int, o *server.Options) { o.JetStream, o.StoreDir = true, t.TempDir() })
-	u.settled(t)
+	u := topo.StartSupercluster(t, 2, 3, func(_, _ int, o *server.Options) { o.JetStream, o.StoreDir = true, t.TempDir() })
+	u.WaitForGateways(t)
 	ctx := t.Context()
 	for c, near := range []string{"A", "B"} {
-		js, far := streamsOf(t, u[c][1]), string("BA"[c])
+		js, far := testkit.JetStream(t, u[c][1]), string("BA"[c])
 		for _, one := range []struct {
 			cluster string
 			want    *jetstream.Placement
@@ -38,7 +39,7 @@ func TestStreamsOfJoinedClusters(t *testing.T) {
 				}
 				return true
 			})
-			s := must[jetstream.Stream](t)(js.Stream(ctx, name))
+			s := testkit.Must[jetstream.Stream](t)(js.Stream(ctx, name))
 			at := s.CachedInfo().Cluster
 			if at.Name != one.cluster || !strings.HasPrefix(at.Leader, one.cluster) || slices.ContainsFunc(at.Replicas, func(r *jetstream.PeerInfo) bool { return !strings.HasPrefix(r.Name, one.cluster) }) {
 				t.Errorf("%s is in the cluster %+v", name, at)
@@ -47,7 +48,7 @@ func TestStreamsOfJoinedClusters(t *testing.T) {
 				_, err := js.Publish(ctx, name, []byte("x"))
 				return err == nil
 			})
-			m := must[*jetstream.RawStreamMsg](t)(s.GetMsg(ctx, 1))
+			m := testkit.Must[*jetstream.RawStreamMsg](t)(s.GetMsg(ctx, 1))
 			if string(m.Data) != "x" {
 				t.Errorf("%s has %q", name, m.Data)
 			}
@@ -57,7 +58,7 @@ func TestStreamsOfJoinedClusters(t *testing.T) {
 	for _, n := range u {
 		for _, s := range n {
 			var names []string
-			for name := range streamsOf(t, s).StreamNames(ctx).Name() {
+			for name := range testkit.JetStream(t, s).StreamNames(ctx).Name() {
 				names = append(names, name)
 			}
 			if slices.Sort(names); !slices.Equal(names, want) {
@@ -71,9 +72,9 @@ func TestStreamsOfJoinedClusters(t *testing.T) {
 // answersOnce makes calls on a server, and fails unless each call gets exactly one response before the next.
 func answersOnce(t *testing.T, s *testkit.Server, calls ...string) {
 	t.Helper()
-	nc := must[*nats.Conn](t)(nats.Connect(s.ClientURL()))
+	nc := testkit.Must[*nats.Conn](t)(nats.Connect(s.ClientURL()))
 	defer nc.Close()
-	sub := must[*nats.Subscription](t)(nc.SubscribeSync("answers.*"))
+	sub := testkit.Must[*nats.Subscription](t)(nc.SubscribeSync("answers.*"))
 	for range 2 {
 		for _, call := range calls {
 			if err := nc.PublishRequest("$JS.API."+call, "answers."+strings.ReplaceAll(call, ".", "-"), nil); err != nil {

@@ -18,9 +18,9 @@ func TestSystemKnowsStreams(t *testing.T) {
 	o.Streams.Domain = "hub"
 	o.Accounts[0].JetStream = new(server.AccountStreams)
 	s := testkit.Start(t, o)
-	js := streamsOf(t, s, nats.UserInfo("a", "a"))
-	stream := must[jetstream.Stream](t)(js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "S", Subjects: []string{"s"}}))
-	must[jetstream.Consumer](t)(stream.CreateConsumer(t.Context(), jetstream.ConsumerConfig{Durable: "c"}))
+	js := testkit.JetStream(t, s, nats.UserInfo("a", "a"))
+	stream := testkit.Must[jetstream.Stream](t)(js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "S", Subjects: []string{"s"}}))
+	testkit.Must[jetstream.Consumer](t)(stream.CreateConsumer(t.Context(), jetstream.ConsumerConfig{Durable: "c"}))
 	y := asker(t, s, "s")
 	own := "$SYS.REQ.SERVER." + s.ID() + "."
 	for _, c := range []struct{ subj, body, want string }{

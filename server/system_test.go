@@ -15,6 +15,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"dunlin/internal/testkit"
+	"dunlin/internal/testkit/topo"
 	"dunlin/server"
 )
 
@@ -315,14 +316,14 @@ func TestAccountConnectionsOfAllServers(t *testing.T) {
 		sharesConnections(t, n)
 	})
 	t.Run("clusters", func(t *testing.T) {
-		u := unite(t, 2, 1, func(_, _ int, o *server.Options) { limited(o) })
-		u.settled(t)
+		u := topo.StartSupercluster(t, 2, 1, func(_, _ int, o *server.Options) { limited(o) })
+		u.WaitForGateways(t)
 		sharesConnections(t, nodes{u[0][0], u[1][0]})
 	})
 }
 
 func sharesConnections(t *testing.T, n nodes) {
-	asks := connect(t, n[0], "s")
+	asks := testkit.ConnectAs(t, n[0], "s")
 	answers, err := asks.SubscribeSync(nats.NewInbox())
 	if err != nil {
 		t.Fatal(err)
@@ -359,7 +360,7 @@ func TestSystemAnswersCompressed(t *testing.T) {
 	o := &server.Options{}
 	withSystem(o)
 	s := testkit.Start(t, o)
-	nc := connect(t, s, "s")
+	nc := testkit.ConnectAs(t, s, "s")
 	for accept, read := range map[string]func(io.Reader) (io.Reader, error){
 		"gzip":   func(r io.Reader) (io.Reader, error) { return gzip.NewReader(r) },
 		"snappy": func(r io.Reader) (io.Reader, error) { return s2.NewReader(r), nil },
@@ -380,16 +381,6 @@ func TestSystemAnswersCompressed(t *testing.T) {
 			t.Errorf("%s: %v, encoded as %q: %.60s", accept, err, answer.Header.Get("Content-Encoding"), text)
 		}
 	}
-}
-
-func connect(t *testing.T, s *testkit.Server, user string) *nats.Conn {
-	t.Helper()
-	nc, err := nats.Connect(s.ClientURL(), nats.UserInfo(user, user))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(nc.Close)
-	return nc
 }
 
 // TestSystemFilters: a request to all servers may contain a filter.

@@ -7,6 +7,7 @@ import (
 
 	"dunlin/internal/base/tlsconf"
 	"dunlin/internal/testkit"
+	"dunlin/internal/testkit/topo"
 	"dunlin/server"
 )
 
@@ -36,7 +37,7 @@ func TestCertificatesWithAddresses(t *testing.T) {
 	})
 	t.Run("gateways", func(t *testing.T) {
 		t.Parallel()
-		u := unite(t, 2, 2, func(c, i int, o *server.Options) {
+		u := topo.StartSupercluster(t, 2, 2, func(c, i int, o *server.Options) {
 			o.Gateway.TLS = plain
 			if c == 0 && i == 0 {
 				o.Gateway.TLS = named
@@ -45,7 +46,7 @@ func TestCertificatesWithAddresses(t *testing.T) {
 				byName(o.Gateway.Remotes[0].URLs[0])
 			}
 		})
-		u.settled(t)
+		u.WaitForGateways(t)
 		u[0][0].Shutdown()
 		for _, s := range u[1] {
 			testkit.Eventually(t, s.Name()+" is connected to the server that the file does not name", func() bool {

@@ -15,6 +15,7 @@ import (
 
 	"dunlin/internal/proto/sysapi"
 	"dunlin/internal/testkit"
+	"dunlin/internal/testkit/topo"
 	"dunlin/server"
 )
 
@@ -78,8 +79,8 @@ func TestTraceEncodings(t *testing.T) {
 
 // TestTraceAcrossClusters: a message goes to a server of the other cluster, and on to others there.
 func TestTraceAcrossClusters(t *testing.T) {
-	u := unite(t, 2, 2, nil)
-	u.settled(t)
+	u := topo.StartSupercluster(t, 2, 2, nil)
+	u.WaitForGateways(t)
 	var all []*nats.Conn
 	for _, n := range u {
 		for _, s := range n {
@@ -97,7 +98,7 @@ func TestTraceAcrossClusters(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	after := must[*nats.Subscription](t)(all[0].SubscribeSync("after.*")) // once this is known, the way is too
+	after := testkit.Must[*nats.Subscription](t)(all[0].SubscribeSync("after.*")) // once this is known, the way is too
 	for i, nc := range all[1:] {
 		subj := fmt.Sprint("after.", i)
 		testkit.Eventually(t, "each server knows where traces go", func() bool {
@@ -138,22 +139,22 @@ func TestTraceAcrossClusters(t *testing.T) {
 // TestTraceIntoAStream: a trace names the stream that would receive the message. If the message is only traced, it is
 // not stored.
 func TestTraceIntoAStream(t *testing.T) {
-	_, js := withStreams(t, t.TempDir())
-	stream := must[jetstream.Stream](t)(js.CreateStream(t.Context(), jetstream.StreamConfig{
+	_, js := testkit.StartStreams(t, t.TempDir())
+	stream := testkit.Must[jetstream.Stream](t)(js.CreateStream(t.Context(), jetstream.StreamConfig{
 		Name: "S", Subjects: []string{"s.>"}, SubjectTransform: &jetstream.SubjectTransformConfig{Source: "s.*", Destination: "t.{{wildcard(1)}}"},
 	}))
 	nc := js.Conn()
-	sub := must[*nats.Subscription](t)(nc.SubscribeSync("way"))
+	sub := testkit.Must[*nats.Subscription](t)(nc.SubscribeSync("way"))
 	for _, only := range []string{"false", "true"} {
 		if err := nc.PublishMsg(&nats.Msg{Subject: "s.1", Header: nats.Header{"Nats-Trace-Dest": {"way"}, "Nats-Trace-Only": {only}}}); err != nil {
 			t.Fatal(err)
 		}
-		text := string(must[*nats.Msg](t)(sub.NextMsg(testkit.Patience)).Data)
+		text := string(testkit.Must[*nats.Msg](t)(sub.NextMsg(testkit.Patience)).Data)
 		if !strings.Contains(text, `"type":"js"`) || !strings.Contains(text, `"stream":"S","subject":"t.1"`) {
 			t.Errorf("the trace is %s", text)
 		}
 	}
-	if info := must[*jetstream.StreamInfo](t)(stream.Info(t.Context())); info.State.Msgs != 1 {
+	if info := testkit.Must[*jetstream.StreamInfo](t)(stream.Info(t.Context())); info.State.Msgs != 1 {
 		t.Errorf("the stream has %d messages", info.State.Msgs)
 	}
 }
@@ -166,13 +167,13 @@ func TestTraceTowardsOldServer(t *testing.T) {
 	old.Send("CONNECT {\"cluster\":\"C\",\"name\":\"NOLD\"}\r\nINFO {\"cluster\":\"C\",\"server_id\":\"NOLD\",\"server_name\":\"old\",\"version\":\"2.10.0\",\"proto\":1,\"headers\":true}\r\nRS+ $G a\r\nPING\r\n")
 	old.Want("PONG")
 	nc := dialTo(t, n[0])
-	way := must[*nats.Subscription](t)(nc.SubscribeSync("way"))
+	way := testkit.Must[*nats.Subscription](t)(nc.SubscribeSync("way"))
 	for _, c := range []struct{ only, why string }{{"true", sysapi.TraceOnlyUnknown}, {"false", sysapi.TraceUnknown}} {
 		if err := nc.PublishMsg(&nats.Msg{Subject: "a", Header: nats.Header{"Nats-Trace-Dest": {"way"}, "Nats-Trace-Only": {c.only}}, Data: []byte("only: " + c.only)}); err != nil {
 			t.Fatal(err)
 		}
 		var got trace
-		if err := json.Unmarshal(must[*nats.Msg](t)(way.NextMsg(testkit.Patience)).Data, &got); err != nil {
+		if err := json.Unmarshal(testkit.Must[*nats.Msg](t)(way.NextMsg(testkit.Patience)).Data, &got); err != nil {
 			t.Fatal(err)
 		}
 		if last := got.Events[len(got.Events)-1]; last.Name != "old" || last.Error != c.why || got.Hops != 0 {

@@ -97,7 +97,7 @@ func byName(t *testing.T) func(*jwt.AuthorizationRequestClaims, *jwt.UserClaims,
 			u.Pub.Allow = jwt.StringList{"joe"}
 			other = r.UserNkey
 		case "short":
-			u.Expires = expiresSoon()
+			u.Expires = testkit.ExpiresSoon()
 		case "nowhere":
 			u.Audience = "NOWHERE"
 		case "another server":
@@ -129,7 +129,7 @@ func TestCallout(t *testing.T) {
 	o := calloutOptions(sv.issuer)
 	o.Auth.Users = append(o.Auth.Users, &server.User{Name: "admin", Password: "admin", Account: "$SYS"})
 	o.Auth.Callout.Users = append(o.Auth.Callout.Users, "admin")
-	o.WebSocket = web().WebSocket
+	o.WebSocket = testkit.WebSocketOptions().WebSocket
 	o.Auth.Timeout = time.Minute // a refusal must not wait for it
 	s := testkit.Start(t, o)
 	login := func(name string) nats.Option { return nats.UserInfo(name, "pw-"+name) }
@@ -141,7 +141,7 @@ func TestCallout(t *testing.T) {
 	if time.Since(began) >= testkit.Patience {
 		t.Error("a refusal without a service took", time.Since(began))
 	}
-	auth := join(t, s, nats.UserInfo("auth", "auth"))
+	auth := testkit.Connect(t, s, nats.UserInfo("auth", "auth"))
 	sv.serve(auth)
 
 	if page, err := nats.Connect(s.WebSocketURL(), login("page")); err != nil {
@@ -149,17 +149,17 @@ func TestCallout(t *testing.T) {
 	} else {
 		page.Close()
 	}
-	joe := join(t, s, login("joe"))
-	all := receive(t, join(t, s, login("other")), ">")
-	publish(t, joe, "no", "")
-	publish(t, joe, "joe", "")
+	joe := testkit.Connect(t, s, login("joe"))
+	all := testkit.Receive(t, testkit.Connect(t, s, login("other")), ">")
+	testkit.Publish(t, joe, "no", "")
+	testkit.Publish(t, joe, "joe", "")
 	if got := all(testkit.Patience); got != "joe " {
 		t.Errorf("with the permissions of the answer: %q", got)
 	}
-	refusal := receive(t, join(t, s, nats.UserInfo("admin", "admin")), "$SYS.SERVER.*.CLIENT.AUTH.ERR")
-	refused(t, s, "secret", login("secret"))
+	refusal := testkit.Receive(t, testkit.Connect(t, s, nats.UserInfo("admin", "admin")), "$SYS.SERVER.*.CLIENT.AUTH.ERR")
+	testkit.WantRefused(t, s, "secret", login("secret"))
 	for _, name := range []string{"nowhere", "another server", "another request", "another user", "mqtt"} {
-		refused(t, s, name, login(name))
+		testkit.WantRefused(t, s, name, login(name))
 	}
 	s.Log.Wait(t, "the service refuses the client: go away")
 	if m := refusal(testkit.Patience); !strings.Contains(m, "go away") {
@@ -168,16 +168,16 @@ func TestCallout(t *testing.T) {
 	if n := s.Log.Count("pw-"); n > 0 {
 		t.Errorf("%d lines of the log have a password", n)
 	}
-	told, more := farewells()
-	join(t, s, login("short"), more)
+	told, more := testkit.WatchErrors()
+	testkit.Connect(t, s, login("short"), more)
 	told(t, nats.ErrAuthExpired)
 
-	publish(t, auth, "$SYS.REQ.USER.AUTH", "") // the service is not a server
+	testkit.Publish(t, auth, "$SYS.REQ.USER.AUTH", "") // the service is not a server
 	testkit.Eventually(t, "the violation", func() bool { return s.Log.Count("Publish Violation", "$SYS.REQ.USER.AUTH") == 1 })
 
 	asked := sv.asked.Load()
 	sv.issuer = stranger
-	refused(t, s, "an answer that a stranger has signed", login("joe"))
+	testkit.WantRefused(t, s, "an answer that a stranger has signed", login("joe"))
 	if sv.asked.Load() != asked+1 {
 		t.Error("a login was asked about", sv.asked.Load()-asked, "times")
 	}
@@ -201,10 +201,10 @@ func TestCalloutReload(t *testing.T) {
 	}
 	o := calloutOptions(sv.issuer)
 	s := testkit.Start(t, o)
-	auth := join(t, s, nats.UserInfo("auth", "auth"))
+	auth := testkit.Connect(t, s, nats.UserInfo("auth", "auth"))
 	sv.serve(auth)
-	refused(t, s, "a user whom the service refuses", nats.UserInfo("ann", "ann"))
-	joe := join(t, s, nats.UserInfo("joe", "x"))
+	testkit.WantRefused(t, s, "a user whom the service refuses", nats.UserInfo("ann", "ann"))
+	joe := testkit.Connect(t, s, nats.UserInfo("joe", "x"))
 
 	reload := func(change func(c *server.Callout)) {
 		t.Helper()
@@ -216,22 +216,22 @@ func TestCalloutReload(t *testing.T) {
 	}
 	reload(func(c *server.Callout) { c.Fallback = true })
 	asked := sv.asked.Load()
-	join(t, s, nats.UserInfo("ann", "ann"))
-	refused(t, s, "a wrong password of a user that the file has", nats.UserInfo("ann", "wrong"))
+	testkit.Connect(t, s, nats.UserInfo("ann", "ann"))
+	testkit.WantRefused(t, s, "a wrong password of a user that the file has", nats.UserInfo("ann", "wrong"))
 	if sv.asked.Load() != asked {
 		t.Error("the service was asked about a user that the file has")
 	}
-	join(t, s, nats.UserInfo("eve", "x"))
+	testkit.Connect(t, s, nats.UserInfo("eve", "x"))
 
 	reload(func(c *server.Callout) { c.Fallback, c.Accounts = false, []string{"APP"} })
-	join(t, s, nats.UserInfo("bob", "bob")) // the service does not decide about bob's account
+	testkit.Connect(t, s, nats.UserInfo("bob", "bob")) // the service does not decide about bob's account
 	x, err := curve.PublicKey()
 	if err != nil {
 		t.Fatal(err)
 	}
 	sv.curve = curve
 	reload(func(c *server.Callout) { c.XKey = x })
-	join(t, s, nats.UserInfo("joe", "x"))
+	testkit.Connect(t, s, nats.UserInfo("joe", "x"))
 	if !joe.IsConnected() || !auth.IsConnected() {
 		t.Error("a reload has closed clients that may stay")
 	}
@@ -252,17 +252,17 @@ func TestSignedCallout(t *testing.T) {
 		}
 		return ""
 	}
-	o := operatorOptions(op, sys, acc, app, closed)
+	o := testkit.OperatorOptions(op, sys, acc, app, closed)
 	o.SystemAccount = sys.ID
 	guest := acc.User("guest", func(c *jwt.UserClaims) { c.BearerToken = true })
 	o.Operator.Sentinel = guest.JWT
 	s := testkit.Start(t, o)
-	sv.serve(join(t, s, auth.Option()))
-	told, more := farewells()
-	joe := join(t, s, nats.UserInfo("joe", "right"), more)
-	refused(t, s, "a user whom the service refuses", nats.UserInfo("joe", "wrong"))
-	all := receive(t, join(t, s, nats.UserInfo("ann", "right")), "x")
-	publish(t, joe, "x", "")
+	sv.serve(testkit.Connect(t, s, auth.Option()))
+	told, more := testkit.WatchErrors()
+	joe := testkit.Connect(t, s, nats.UserInfo("joe", "right"), more)
+	testkit.WantRefused(t, s, "a user whom the service refuses", nats.UserInfo("joe", "wrong"))
+	all := testkit.Receive(t, testkit.Connect(t, s, nats.UserInfo("ann", "right")), "x")
+	testkit.Publish(t, joe, "x", "")
 	if got := all(testkit.Patience); got != "x " {
 		t.Errorf("in the account of the service: %q", got)
 	}
@@ -275,18 +275,18 @@ func TestSignedCallout(t *testing.T) {
 		}
 	}
 	place(app)
-	elsewhere, moreElsewhere := farewells()
-	nc := join(t, s, nats.UserInfo("joe", "right"), moreElsewhere)
+	elsewhere, moreElsewhere := testkit.WatchErrors()
+	nc := testkit.Connect(t, s, nats.UserInfo("joe", "right"), moreElsewhere)
 	m, err := nc.Request("$SYS.REQ.USER.INFO", nil, testkit.Patience)
 	if err != nil || !strings.Contains(string(m.Data), `"account":"`+app.ID) {
 		t.Errorf("the user is not in the account of the answer: %v", err)
 	}
 	place(closed)
-	refused(t, s, "an account that is not allowed", nats.UserInfo("joe", "right"))
+	testkit.WantRefused(t, s, "an account that is not allowed", nats.UserInfo("joe", "right"))
 
-	admin := join(t, s, sys.User("admin", nil).Option())
+	admin := testkit.Connect(t, s, sys.User("admin", nil).Option())
 	acc.Claims.Revocations = jwt.RevocationList{guest.ID: time.Now().Unix()}
-	ask(t, admin, "$SYS.REQ.ACCOUNT."+acc.ID+".CLAIMS.UPDATE", acc.JWT(), "jwt updated")
+	testkit.WantResponse(t, admin, "$SYS.REQ.ACCOUNT."+acc.ID+".CLAIMS.UPDATE", acc.JWT(), "jwt updated")
 	told(t, nats.ErrAuthRevoked)
 	elsewhere(t, nats.ErrAuthRevoked)
 }
@@ -297,18 +297,18 @@ func TestSignedCalloutComes(t *testing.T) {
 	testkit.NothingLeft(t)
 	op := testkit.NewOperator(t, nil)
 	sys, acc := op.Account("SYS"), op.Account("A")
-	o := operatorOptions(op, sys, acc)
+	o := testkit.OperatorOptions(op, sys, acc)
 	o.SystemAccount = sys.ID
 	s := testkit.Start(t, o)
-	admin := join(t, s, sys.User("admin", nil).Option())
+	admin := testkit.Connect(t, s, sys.User("admin", nil).Option())
 	push := func() {
 		t.Helper()
-		ask(t, admin, "$SYS.REQ.ACCOUNT."+acc.ID+".CLAIMS.UPDATE", acc.JWT(), "jwt updated")
+		testkit.WantResponse(t, admin, "$SYS.REQ.ACCOUNT."+acc.ID+".CLAIMS.UPDATE", acc.JWT(), "jwt updated")
 	}
 	auth, user := acc.User("auth", nil), acc.User("user", nil)
-	asked := join(t, s, auth.Option())
-	before, more := farewells()
-	join(t, s, user.Option(), more)
+	asked := testkit.Connect(t, s, auth.Option())
+	before, more := testkit.WatchErrors()
+	testkit.Connect(t, s, user.Option(), more)
 	acc.Claims.EnableExternalAuthorization(auth.ID)
 	push()
 	before(t, nats.ErrAuthorization)
@@ -318,8 +318,8 @@ func TestSignedCalloutComes(t *testing.T) {
 		return ""
 	}
 	sv.serve(asked)
-	answered, more := farewells()
-	join(t, s, user.Option(), more)
+	answered, more := testkit.WatchErrors()
+	testkit.Connect(t, s, user.Option(), more)
 	acc.Claims.Authorization = jwt.ExternalAuthorization{}
 	push()
 	answered(t, nats.ErrAuthorization)
@@ -342,8 +342,8 @@ func TestCustomExpires(t *testing.T) {
 		return &server.User{Name: l.User, Expires: *until.Load()}, nil
 	}
 	s := testkit.Start(t, o)
-	told, more := farewells()
-	join(t, s, nats.UserInfo("joe", ""), more)
+	told, more := testkit.WatchErrors()
+	testkit.Connect(t, s, nats.UserInfo("joe", ""), more)
 	told(t, nats.ErrAuthExpired)
 	if early := time.Until(*until.Load()); early > 0 || asked.Load() != 3 {
 		t.Errorf("the connection has ended %s early, and the program was asked %d times", early, asked.Load())
@@ -357,7 +357,7 @@ func TestSlowCallout(t *testing.T) {
 	sv := &service{t: t, issuer: testkit.NewSigner(t, nkeys.CreateAccount)}
 	sv.decide = byName(t)
 	s := testkit.Start(t, calloutOptions(sv.issuer))
-	auth := join(t, s, nats.UserInfo("auth", "auth"))
+	auth := testkit.Connect(t, s, nats.UserInfo("auth", "auth"))
 	late, answered := make(chan *nats.Msg, 1), make(chan error, 2)
 	_, err := auth.Subscribe("$SYS.REQ.USER.AUTH", func(m *nats.Msg) {
 		r, err := jwt.DecodeAuthorizationRequestClaims(string(m.Data))
@@ -376,7 +376,7 @@ func TestSlowCallout(t *testing.T) {
 	}
 	joinAnsweredTwice := func() {
 		t.Helper()
-		nc := join(t, s, nats.UserInfo("joe", "x"))
+		nc := testkit.Connect(t, s, nats.UserInfo("joe", "x"))
 		if err := errors.Join(<-answered, nc.Flush()); err != nil {
 			t.Fatal(err)
 		}

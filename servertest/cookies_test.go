@@ -34,7 +34,7 @@ func TestCookies(t *testing.T) {
 
 	op := testkit.NewOperator(t, nil)
 	a := op.Account("A")
-	o := operatorOptions(op, a)
+	o := testkit.OperatorOptions(op, a)
 	o.WebSocket = socket
 	in(testkit.Start(t, o), "jwt", a.User("page", func(c *jwt.UserClaims) { c.BearerToken = true }).JWT, a.ID)
 

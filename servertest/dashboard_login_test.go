@@ -102,11 +102,11 @@ func TestNoAuthUserIsForThisMachine(t *testing.T) {
 func TestSentinelIsNotForPages(t *testing.T) {
 	op := testkit.NewOperator(t, nil)
 	a := op.Account("A")
-	o := operatorOptions(op, a)
+	o := testkit.OperatorOptions(op, a)
 	o.HTTPHost, o.HTTPPort, o.AnonymousDashboard = "127.0.0.1", -1, true
 	o.Operator.Sentinel = a.User("guest", func(c *jwt.UserClaims) { c.BearerToken = true }).JWT
 	s := testkit.Start(t, o)
-	join(t, s)
+	testkit.Connect(t, s)
 	if nc, err := throughPage(s.Server); err == nil {
 		nc.Close()
 		t.Error("a page without credentials became the user of default_sentinel")

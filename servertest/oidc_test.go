@@ -37,9 +37,9 @@ func TestTokensOfIssuers(t *testing.T) {
 		c[name] = value
 		return i.Token(c)
 	}
-	u := join(t, s, nats.UserInfo("u", "p"))
-	next := receive(t, u, ">")
-	nc := join(t, s, nats.Token(i.Token(ann)))
+	u := testkit.Connect(t, s, nats.UserInfo("u", "p"))
+	next := testkit.Receive(t, u, ">")
+	nc := testkit.Connect(t, s, nats.Token(i.Token(ann)))
 	for _, subj := range []string{"to.c", "to.x.y", "else", "to.a", "to.b"} {
 		if err := nc.Publish(subj, nil); err != nil {
 			t.Fatal(err)
@@ -48,7 +48,7 @@ func TestTokensOfIssuers(t *testing.T) {
 	if a, b := next(testkit.Patience), next(testkit.Patience); a != "to.a " || b != "to.b " {
 		t.Errorf("got %q, %q; expected only what the roles allow", a, b)
 	}
-	poor := join(t, s, nats.Token(with("roles", nil)))
+	poor := testkit.Connect(t, s, nats.Token(with("roles", nil)))
 	if err := poor.Publish("to.a", nil); err != nil {
 		t.Fatal(err)
 	}
@@ -58,14 +58,14 @@ func TestTokensOfIssuers(t *testing.T) {
 	if got := next(50 * time.Millisecond); got != nats.ErrTimeout.Error() {
 		t.Errorf("a client without roles has published: %q", got)
 	}
-	sub := receive(t, nc, "of.ns.1")
+	sub := testkit.Receive(t, nc, "of.ns.1")
 	if err := u.Publish("of.ns.1", nil); err != nil {
 		t.Fatal(err)
 	}
 	if got := sub(testkit.Patience); got != "of.ns.1 " {
 		t.Errorf("got %q; expected a message of the namespace", got)
 	}
-	join(t, s, nats.UserInfo("any", i.Token(ann))) // as the password
+	testkit.Connect(t, s, nats.UserInfo("any", i.Token(ann))) // as the password
 
 	text := i.Token(ann)
 	other := testkit.NewIssuer(t)
@@ -84,7 +84,7 @@ func TestTokensOfIssuers(t *testing.T) {
 		"not a token":        "a.b.c",
 		"nothing":            "",
 	} {
-		refused(t, s, why, nats.Token(token))
+		testkit.WantRefused(t, s, why, nats.Token(token))
 	}
 	if nc, err := nats.Connect(s.ClientURL(), nats.Token(with("team", "GREEN"))); err == nil {
 		nc.Close()
@@ -99,8 +99,8 @@ func TestTokensOfIssuers(t *testing.T) {
 func TestTokenExpiry(t *testing.T) {
 	t.Parallel()
 	i, s, _ := singleSignOn(t)
-	ended, told := farewells()
-	join(t, s, nats.Token(i.Token(map[string]any{"sub": "ann", "not": "x", "team": "RED", "exp": expiresSoon()})), told)
+	ended, told := testkit.WatchErrors()
+	testkit.Connect(t, s, nats.Token(i.Token(map[string]any{"sub": "ann", "not": "x", "team": "RED", "exp": testkit.ExpiresSoon()})), told)
 	ended(t, nats.ErrAuthExpired)
 }
 
@@ -125,8 +125,8 @@ func TestOnlyIssuers(t *testing.T) {
 	o.Auth.Users = []*server.User{{Name: "sys", Password: "p", Account: "$SYS"}}
 	o.Auth.OIDC = []*server.OIDC{{Issuer: i.URL, Audience: "nats"}}
 	s := testkit.Start(t, o)
-	refused(t, s, "a client that shows nothing")
-	join(t, s, nats.Token(i.Token(map[string]any{"sub": "ann"})))
+	testkit.WantRefused(t, s, "a client that shows nothing")
+	testkit.Connect(t, s, nats.Token(i.Token(map[string]any{"sub": "ann"})))
 }
 
 // TestIssuerDown: connected clients stay, even after a reload, and others can log in if the key is known. Otherwise
@@ -148,7 +148,7 @@ func TestIssuerDown(t *testing.T) {
 	})
 	defer nc.Close()
 	i.Down.Store(true)
-	join(t, s, token)
+	testkit.Connect(t, s, token)
 	changed := o.Clone()
 	changed.MaxPayload = 1000
 	if err := s.ReloadOptions(testkit.Local(changed)); err != nil {
@@ -157,7 +157,7 @@ func TestIssuerDown(t *testing.T) {
 	if err := nc.Flush(); err != nil {
 		t.Errorf("after a reload: %v", err)
 	}
-	join(t, s, token)
+	testkit.Connect(t, s, token)
 	changed = o.Clone()
 	changed.Auth.OIDC = nil
 	if err := s.ReloadOptions(testkit.Local(changed)); err != nil {
@@ -191,8 +191,8 @@ func TestIssuerHangs(t *testing.T) {
 		}()
 	}
 	<-asked
-	join(t, s, nats.UserInfo("u", "p"))
-	join(t, s, nats.Token(i.Token(map[string]any{"sub": "ann"})))
+	testkit.Connect(t, s, nats.UserInfo("u", "p"))
+	testkit.Connect(t, s, nats.Token(i.Token(map[string]any{"sub": "ann"})))
 	if len(ended) > 0 {
 		t.Errorf("a client did not wait for the issuer: %v", <-ended)
 	}

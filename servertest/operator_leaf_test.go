@@ -16,7 +16,7 @@ func TestSignedLeaf(t *testing.T) {
 	testkit.NothingLeft(t)
 	op := testkit.NewOperator(t, nil)
 	sys, a := op.Account("SYS"), op.Account("A")
-	o := operatorOptions(op, sys, a)
+	o := testkit.OperatorOptions(op, sys, a)
 	o.SystemAccount = sys.ID
 	o.LeafNodes.Host, o.LeafNodes.Port = "127.0.0.1", -1
 	hub := testkit.Start(t, o)
@@ -24,16 +24,16 @@ func TestSignedLeaf(t *testing.T) {
 	edge := testkit.Start(t, &server.Options{LeafNodes: server.LeafNodes{Remotes: []*server.RemoteLeaf{{
 		URLs: []*url.URL{{Scheme: "nats-leaf", Host: hub.LeafNodeAddr().String()}}, Credentials: u.File(),
 	}}}})
-	next := receive(t, join(t, hub, a.User("x", nil).Option()), "x")
-	there := join(t, edge)
+	next := testkit.Receive(t, testkit.Connect(t, hub, a.User("x", nil).Option()), "x")
+	there := testkit.Connect(t, edge)
 	testkit.Eventually(t, "a message of the leaf node", func() bool {
-		publish(t, there, "x", "1")
+		testkit.Publish(t, there, "x", "1")
 		return next(50*time.Millisecond) == "x 1"
 	})
 
-	admin := join(t, hub, sys.User("admin", nil).Option())
+	admin := testkit.Connect(t, hub, sys.User("admin", nil).Option())
 	a.Claims.Revocations = jwt.RevocationList{u.ID: time.Now().Unix()}
-	ask(t, admin, "$SYS.REQ.ACCOUNT."+a.ID+".CLAIMS.UPDATE", a.JWT(), "jwt updated")
+	testkit.WantResponse(t, admin, "$SYS.REQ.ACCOUNT."+a.ID+".CLAIMS.UPDATE", a.JWT(), "jwt updated")
 	testkit.Eventually(t, "the end of the leaf node", func() bool { return hub.NumLeafNodes() == 0 })
 	hub.Log.Wait(t, "user authentication revoked", u.ID)
 }
@@ -43,7 +43,7 @@ func TestSignedLeafReload(t *testing.T) {
 	testkit.NothingLeft(t)
 	op := testkit.NewOperator(t, nil)
 	a := op.Account("A")
-	o := operatorOptions(op, a)
+	o := testkit.OperatorOptions(op, a)
 	o.LeafNodes.Host, o.LeafNodes.Port = "127.0.0.1", -1
 	hub := testkit.Start(t, o)
 	u := a.User("edge", nil)

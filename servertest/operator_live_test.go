@@ -26,33 +26,33 @@ func TestChangesOfAccounts(t *testing.T) {
 	a.Claims.SigningKeys.AddScopedSigner(role)
 	from.Claims.Exports = jwt.Exports{{Name: "n", Subject: "news", Type: jwt.Stream}}
 	a.Claims.Imports = jwt.Imports{{Name: "n", Account: from.ID, Subject: "news", Type: jwt.Stream}}
-	o := operatorOptions(op, sys, a, from)
+	o := testkit.OperatorOptions(op, sys, a, from)
 	o.SystemAccount = sys.ID
 	s := testkit.Start(t, o)
-	admin := join(t, s, sys.User("admin", nil).Option())
+	admin := testkit.Connect(t, s, sys.User("admin", nil).Option())
 	push := func(a *testkit.Tenant) {
 		t.Helper()
-		ask(t, admin, "$SYS.REQ.ACCOUNT."+a.ID+".CLAIMS.UPDATE", a.JWT(), "jwt updated")
+		testkit.WantResponse(t, admin, "$SYS.REQ.ACCOUNT."+a.ID+".CLAIMS.UPDATE", a.JWT(), "jwt updated")
 	}
 	connect := func(u *testkit.Credentials) (*nats.Conn, func(*testing.T, error)) {
-		told, more := farewells()
-		return join(t, s, u.Option(), more), told
+		told, more := testkit.WatchErrors()
+		return testkit.Connect(t, s, u.Option(), more), told
 	}
 
 	bystander, _ := connect(a.User("bystander", nil))
-	news := receive(t, bystander, "news")
-	publisher := join(t, s, from.User("x", nil).Option())
-	publish(t, publisher, "news", "1")
+	news := testkit.Receive(t, bystander, "news")
+	publisher := testkit.Connect(t, s, from.User("x", nil).Option())
+	testkit.Publish(t, publisher, "news", "1")
 	if got := news(testkit.Patience); got != "news 1" {
 		t.Error("an import:", got)
 	}
 
 	device, violation := connect(a.UserBy(scoped, "device", func(c *jwt.UserClaims) { c.SetScoped(true) }))
-	atB := receive(t, device, "b")
+	atB := testkit.Receive(t, device, "b")
 	role.Template.Sub.Allow = jwt.StringList{"a", "_INBOX.>"}
 	push(a)
 	violation(t, nats.ErrPermissionViolation)
-	publish(t, bystander, "b", "")
+	testkit.Publish(t, bystander, "b", "")
 	if got := atB(50 * time.Millisecond); got != nats.ErrTimeout.Error() {
 		t.Error("on a subject that the role no longer has:", got)
 	}
@@ -67,7 +67,7 @@ func TestChangesOfAccounts(t *testing.T) {
 	a.Claims.Revocations = jwt.RevocationList{one.ID: time.Now().Unix()}
 	push(a)
 	revoked(t, nats.ErrAuthRevoked)
-	refused(t, s, "a revoked user", one.Option())
+	testkit.WantRefused(t, s, "a revoked user", one.Option())
 
 	bearer, gone := connect(a.User("bearer", func(c *jwt.UserClaims) { c.BearerToken = true }))
 	a.Claims.Limits.DisallowBearer = true
@@ -77,7 +77,7 @@ func TestChangesOfAccounts(t *testing.T) {
 
 	from.Claims.Exports = nil
 	push(from)
-	publish(t, publisher, "news", "2")
+	testkit.Publish(t, publisher, "news", "2")
 	if got := news(50 * time.Millisecond); got != nats.ErrTimeout.Error() {
 		t.Error("of an export that has ended:", got)
 	}
@@ -91,24 +91,24 @@ func TestLowerLimits(t *testing.T) {
 	testkit.NothingLeft(t)
 	op := testkit.NewOperator(t, nil)
 	sys, a := op.Account("SYS"), op.Account("A")
-	o := operatorOptions(op, sys, a)
+	o := testkit.OperatorOptions(op, sys, a)
 	o.SystemAccount = sys.ID
 	s := testkit.Start(t, o)
-	admin := join(t, s, sys.User("admin", nil).Option())
+	admin := testkit.Connect(t, s, sys.User("admin", nil).Option())
 	push := func() {
 		t.Helper()
-		ask(t, admin, "$SYS.REQ.ACCOUNT."+a.ID+".CLAIMS.UPDATE", a.JWT(), "jwt updated")
+		testkit.WantResponse(t, admin, "$SYS.REQ.ACCOUNT."+a.ID+".CLAIMS.UPDATE", a.JWT(), "jwt updated")
 	}
-	bystander, many := join(t, s, a.User("bystander", nil).Option()), join(t, s, a.User("many", nil).Option())
+	bystander, many := testkit.Connect(t, s, a.User("bystander", nil).Option()), testkit.Connect(t, s, a.User("many", nil).Option())
 	for _, subj := range []string{"1", "2", "3"} {
-		receive(t, many, subj)
+		testkit.Receive(t, many, subj)
 	}
 	a.Claims.Limits.Subs, a.Claims.Limits.Payload = 2, 100
 	push()
 	testkit.Eventually(t, "the end of a client with too many subscriptions", many.IsClosed)
 	testkit.Eventually(t, "the new payload", func() bool { return bystander.MaxPayload() == 100 })
 
-	newest := join(t, s, a.User("newest", nil).Option())
+	newest := testkit.Connect(t, s, a.User("newest", nil).Option())
 	a.Claims.Limits.Conn = 1
 	push()
 	testkit.Eventually(t, "the end of the newest client", newest.IsClosed)
@@ -122,20 +122,20 @@ func TestExpiry(t *testing.T) {
 	testkit.NothingLeft(t)
 	op := testkit.NewOperator(t, nil)
 	a, b := op.Account("A"), op.Account("B")
-	soon := expiresSoon()
+	soon := testkit.ExpiresSoon()
 	b.Claims.Expires = soon
-	s := operatorMode(t, op, a, b)
-	user, told1 := farewells()
-	account, told2 := farewells()
-	join(t, s, a.User("x", func(c *jwt.UserClaims) { c.Expires = soon }).Option(), told1)
-	stays := join(t, s, a.User("stays", nil).Option())
-	join(t, s, b.User("x", nil).Option(), told2)
+	s := testkit.StartOperator(t, op, a, b)
+	user, told1 := testkit.WatchErrors()
+	account, told2 := testkit.WatchErrors()
+	testkit.Connect(t, s, a.User("x", func(c *jwt.UserClaims) { c.Expires = soon }).Option(), told1)
+	stays := testkit.Connect(t, s, a.User("stays", nil).Option())
+	testkit.Connect(t, s, b.User("x", nil).Option(), told2)
 	user(t, nats.ErrAuthExpired)
 	account(t, nats.ErrAccountAuthExpired)
 	if !stays.IsConnected() {
 		t.Error("another user of the account is closed, too")
 	}
-	refused(t, s, "an account that has expired", b.User("y", nil).Option())
+	testkit.WantRefused(t, s, "an account that has expired", b.User("y", nil).Option())
 }
 
 // TestReloadOfIdentities: a reload applies to connected clients.
@@ -143,13 +143,13 @@ func TestReloadOfIdentities(t *testing.T) {
 	testkit.NothingLeft(t)
 	op := testkit.NewOperator(t, nil)
 	a, b, late := op.Account("A"), op.Account("B"), op.Account("LATE")
-	o := operatorOptions(op, a, b)
+	o := testkit.OperatorOptions(op, a, b)
 	s := testkit.Start(t, o)
-	told, more := farewells()
-	stays := join(t, s, a.User("x", nil).Option())
-	join(t, s, b.User("x", nil).Option(), more)
-	refused(t, s, "an account that comes later", late.User("x", nil).Option())
-	refused(t, s, "no credentials")
+	told, more := testkit.WatchErrors()
+	stays := testkit.Connect(t, s, a.User("x", nil).Option())
+	testkit.Connect(t, s, b.User("x", nil).Option(), more)
+	testkit.WantRefused(t, s, "an account that comes later", late.User("x", nil).Option())
+	testkit.WantRefused(t, s, "no credentials")
 	reload := func(change func(o *server.Options)) {
 		t.Helper()
 		o = o.Clone()
@@ -161,16 +161,16 @@ func TestReloadOfIdentities(t *testing.T) {
 
 	reload(func(o *server.Options) { o.Operator.Preload = testkit.Preload(a, late) })
 	told(t, nats.ErrAccountAuthExpired)
-	unpinned := join(t, s, late.User("x", nil).Option())
+	unpinned := testkit.Connect(t, s, late.User("x", nil).Option())
 
 	reload(func(o *server.Options) {
 		o.Operator.Sentinel = a.User("guest", func(c *jwt.UserClaims) { c.BearerToken = true }).JWT
 		o.Operator.Resolver.Timeout = time.Second
 	})
-	join(t, s)
+	testkit.Connect(t, s)
 
 	reload(func(o *server.Options) { o.Operator.Pinned = []string{a.ID} })
-	refused(t, s, "an account that is not pinned", late.User("x", nil).Option())
+	testkit.WantRefused(t, s, "an account that is not pinned", late.User("x", nil).Option())
 	testkit.Eventually(t, "the end of a client of an account that is not pinned any more", unpinned.IsClosed)
 	if !stays.IsConnected() {
 		t.Error("a client that may stay was closed")
@@ -186,18 +186,18 @@ func TestMappingsOfAccounts(t *testing.T) {
 	op := testkit.NewOperator(t, nil)
 	sys, a := op.Account("SYS"), op.Account("A")
 	a.Claims.Mappings = jwt.Mapping{"orders.*": {{Subject: "new.{{wildcard(1)}}"}}}
-	o := operatorOptions(op, sys, a)
+	o := testkit.OperatorOptions(op, sys, a)
 	o.SystemAccount = sys.ID
 	s := testkit.Start(t, o)
-	nc := join(t, s, a.User("x", nil).Option())
-	all := receive(t, nc, ">")
-	publish(t, nc, "orders.1", "")
+	nc := testkit.Connect(t, s, a.User("x", nil).Option())
+	all := testkit.Receive(t, nc, ">")
+	testkit.Publish(t, nc, "orders.1", "")
 	if got := all(testkit.Patience); got != "new.1 " {
 		t.Errorf("with a mapping: %q", got)
 	}
 	a.Claims.Mappings = nil
-	ask(t, join(t, s, sys.User("admin", nil).Option()), "$SYS.REQ.ACCOUNT."+a.ID+".CLAIMS.UPDATE", a.JWT(), "jwt updated")
-	publish(t, nc, "orders.2", "")
+	testkit.WantResponse(t, testkit.Connect(t, s, sys.User("admin", nil).Option()), "$SYS.REQ.ACCOUNT."+a.ID+".CLAIMS.UPDATE", a.JWT(), "jwt updated")
+	testkit.Publish(t, nc, "orders.2", "")
 	if got := all(testkit.Patience); got != "orders.2 " {
 		t.Errorf("without it: %q", got)
 	}

@@ -24,22 +24,10 @@ import (
 // folderOptions returns the options of a server with a folder of JWTs that contains only the system account.
 func folderOptions(t *testing.T, op *testkit.Operator, sys *testkit.Tenant, kind string) *server.Options {
 	t.Helper()
-	o := operatorOptions(op, sys)
+	o := testkit.OperatorOptions(op, sys)
 	o.SystemAccount = sys.ID
 	o.Operator.Resolver.Type, o.Operator.Resolver.Dir, o.Operator.Resolver.AllowDelete = server.ResolverType(kind), t.TempDir(), true
 	return o
-}
-
-// ask sends a request in the system account, and checks that the response contains want.
-func ask(t *testing.T, sys *nats.Conn, subj, body, want string) {
-	t.Helper()
-	m, err := sys.Request(subj, []byte(body), testkit.Patience)
-	if err != nil {
-		t.Fatalf("%s: %v", subj, err)
-	}
-	if !strings.Contains(string(m.Data), want) {
-		t.Errorf("%s: want %s in %s", subj, want, m.Data)
-	}
 }
 
 // TestFolder: accounts are pushed, looked up, listed and deleted, and still exist after a restart.
@@ -49,31 +37,31 @@ func TestFolder(t *testing.T) {
 	sys, a, b := op.Account("SYS"), op.Account("A"), op.Account("B")
 	o := folderOptions(t, op, sys, "full")
 	s := testkit.Start(t, o)
-	admin := join(t, s, sys.User("admin", nil).Option())
-	refused(t, s, "an account that was not pushed", a.User("x", nil).Option())
+	admin := testkit.Connect(t, s, sys.User("admin", nil).Option())
+	testkit.WantRefused(t, s, "an account that was not pushed", a.User("x", nil).Option())
 
-	ask(t, admin, "$SYS.REQ.CLAIMS.UPDATE", a.JWT(), `"message":"jwt updated"`)
-	join(t, s, a.User("x", nil).Option()) // at once, although it did not exist a moment ago
-	ask(t, admin, "$SYS.REQ.ACCOUNT."+b.ID+".CLAIMS.UPDATE", b.JWT(), `"message":"jwt updated"`)
-	ask(t, admin, "$SYS.REQ.ACCOUNT."+b.ID+".CLAIMS.LOOKUP", "", b.JWT()[:200])
-	ask(t, admin, "$SYS.REQ.CLAIMS.LIST", "", a.ID)
+	testkit.WantResponse(t, admin, "$SYS.REQ.CLAIMS.UPDATE", a.JWT(), `"message":"jwt updated"`)
+	testkit.Connect(t, s, a.User("x", nil).Option()) // at once, although it did not exist a moment ago
+	testkit.WantResponse(t, admin, "$SYS.REQ.ACCOUNT."+b.ID+".CLAIMS.UPDATE", b.JWT(), `"message":"jwt updated"`)
+	testkit.WantResponse(t, admin, "$SYS.REQ.ACCOUNT."+b.ID+".CLAIMS.LOOKUP", "", b.JWT()[:200])
+	testkit.WantResponse(t, admin, "$SYS.REQ.CLAIMS.LIST", "", a.ID)
 
-	ask(t, admin, "$SYS.REQ.CLAIMS.UPDATE", "garbage", `"account":"n/a","code":500`)
-	ask(t, admin, "$SYS.REQ.ACCOUNT."+a.ID+".CLAIMS.UPDATE", b.JWT(), "subject does not match jwt content")
+	testkit.WantResponse(t, admin, "$SYS.REQ.CLAIMS.UPDATE", "garbage", `"account":"n/a","code":500`)
+	testkit.WantResponse(t, admin, "$SYS.REQ.ACCOUNT."+a.ID+".CLAIMS.UPDATE", b.JWT(), "subject does not match jwt content")
 	forged := *a
 	foreign := stranger.Sign(forged.Claims)
-	ask(t, admin, "$SYS.REQ.CLAIMS.UPDATE", foreign, "not signed by a trusted operator")
-	join(t, s, a.User("x", nil).Option()) // the account has not changed
+	testkit.WantResponse(t, admin, "$SYS.REQ.CLAIMS.UPDATE", foreign, "not signed by a trusted operator")
+	testkit.Connect(t, s, a.User("x", nil).Option()) // the account has not changed
 
 	deletion := func(by *testkit.Operator, ids ...any) string {
 		c := jwt.NewGenericClaims(by.ID)
 		c.Data["accounts"] = ids
 		return by.Sign(c)
 	}
-	ask(t, admin, "$SYS.REQ.CLAIMS.DELETE", deletion(stranger, b.ID), "not trusted")
-	ask(t, admin, "$SYS.REQ.CLAIMS.DELETE", deletion(op, sys.ID), "not allowed to delete system account")
-	ask(t, admin, "$SYS.REQ.CLAIMS.DELETE", deletion(op, b.ID), "deleted 1 accounts")
-	refused(t, s, "a deleted account", b.User("x", nil).Option())
+	testkit.WantResponse(t, admin, "$SYS.REQ.CLAIMS.DELETE", deletion(stranger, b.ID), "not trusted")
+	testkit.WantResponse(t, admin, "$SYS.REQ.CLAIMS.DELETE", deletion(op, sys.ID), "not allowed to delete system account")
+	testkit.WantResponse(t, admin, "$SYS.REQ.CLAIMS.DELETE", deletion(op, b.ID), "deleted 1 accounts")
+	testkit.WantRefused(t, s, "a deleted account", b.User("x", nil).Option())
 
 	s.Shutdown()
 	damaged := op.Account("DAMAGED")
@@ -82,8 +70,8 @@ func TestFolder(t *testing.T) {
 	}
 	s = testkit.Start(t, o)
 	s.Log.Wait(t, "damaged", damaged.ID)
-	join(t, s, a.User("x", nil).Option())
-	refused(t, s, "a deleted account after a restart", b.User("x", nil).Option())
+	testkit.Connect(t, s, a.User("x", nil).Option())
+	testkit.WantRefused(t, s, "a deleted account after a restart", b.User("x", nil).Option())
 }
 
 // TestFoldersOfACluster: a server that starts with an empty folder can use the accounts of the others, and soon has
@@ -106,8 +94,8 @@ func TestFoldersOfACluster(t *testing.T) {
 		return s
 	}
 	first := start("full")
-	admin := join(t, first, sys.User("admin", nil).Option())
-	ask(t, admin, "$SYS.REQ.CLAIMS.UPDATE", a.JWT(), "jwt updated")
+	admin := testkit.Connect(t, first, sys.User("admin", nil).Option())
+	testkit.WantResponse(t, admin, "$SYS.REQ.CLAIMS.UPDATE", a.JWT(), "jwt updated")
 	second := start("full")
 	u := a.User("x", nil)
 	testkit.Eventually(t, "a login on the second server", func() bool {
@@ -121,10 +109,10 @@ func TestFoldersOfACluster(t *testing.T) {
 	testkit.Eventually(t, "the file on the second server", func() bool { _, err := os.Stat(file); return err == nil })
 
 	// Messages are sent between servers although both have loaded the account after they were connected.
-	here := join(t, first, u.Option())
-	next := receive(t, join(t, second, u.Option()), "x")
+	here := testkit.Connect(t, first, u.Option())
+	next := testkit.Receive(t, testkit.Connect(t, second, u.Option()), "x")
 	testkit.Eventually(t, "a message of the other server", func() bool {
-		publish(t, here, "x", "1")
+		testkit.Publish(t, here, "x", "1")
 		return next(50*time.Millisecond) == "x 1"
 	})
 
@@ -137,28 +125,11 @@ func TestFoldersOfACluster(t *testing.T) {
 		return err == nil
 	})
 
-	told, more := farewells()
-	join(t, second, u.Option(), more)
+	told, more := testkit.WatchErrors()
+	testkit.Connect(t, second, u.Option(), more)
 	a.Claims.Revocations = jwt.RevocationList{"*": time.Now().Unix()}
-	ask(t, admin, "$SYS.REQ.CLAIMS.UPDATE", a.JWT(), "jwt updated")
+	testkit.WantResponse(t, admin, "$SYS.REQ.CLAIMS.UPDATE", a.JWT(), "jwt updated")
 	told(t, nats.ErrAuthRevoked)
-}
-
-// farewells returns an option for a client, and a function that checks that the server has disconnected the client with
-// an error.
-func farewells() (func(*testing.T, error), nats.Option) {
-	errs := make(chan error, 10)
-	return func(t *testing.T, want error) {
-		t.Helper()
-		select {
-		case err := <-errs:
-			if !errors.Is(err, want) {
-				t.Errorf("the client gets %v, want %v", err, want)
-			}
-		case <-time.After(testkit.Patience):
-			t.Errorf("the client is not told %v", want)
-		}
-	}, nats.ErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) { errs <- err })
 }
 
 // TestURL: the JWTs are on a web server. While it is not available, known users can still log in.
@@ -182,12 +153,12 @@ func TestURL(t *testing.T) {
 		}
 	}))
 	t.Cleanup(web.Close)
-	o := operatorOptions(op)
+	o := testkit.OperatorOptions(op)
 	o.Operator.Resolver.Type, o.Operator.Resolver.URL = "url", web.URL+"/jwt/"
 	s := testkit.Start(t, o)
-	join(t, s, a.User("x", nil).Option())
-	refused(t, s, "the JWT of another account", b.User("x", nil).Option())
-	refused(t, s, "an account that the web server does not know", op.Account("C").User("x", nil).Option())
+	testkit.Connect(t, s, a.User("x", nil).Option())
+	testkit.WantRefused(t, s, "the JWT of another account", b.User("x", nil).Option())
+	testkit.WantRefused(t, s, "an account that the web server does not know", op.Account("C").User("x", nil).Option())
 	later := func(why string, u *testkit.Credentials) {
 		t.Helper()
 		if _, err := nats.Connect(s.ClientURL(), u.Option()); err == nil || errors.Is(err, nats.ErrAuthorization) {
@@ -197,11 +168,11 @@ func TestURL(t *testing.T) {
 	later("a JWT without an end", huge.User("x", nil))
 	down.Store(true)
 	later("the web server is down", op.Account("D").User("x", nil))
-	join(t, s, a.User("y", nil).Option())
+	testkit.Connect(t, s, a.User("y", nil).Option())
 	if err := s.ReloadOptions(testkit.Local(o)); err != nil {
 		t.Error("a reload while the web server is down:", err)
 	}
-	join(t, s, a.User("y", nil).Option())
+	testkit.Connect(t, s, a.User("y", nil).Option())
 }
 
 // TestDeletedMeanwhile: if a server was down when an account was deleted, it deletes the account too, and does not
@@ -220,9 +191,9 @@ func TestDeletedMeanwhile(t *testing.T) {
 	first := testkit.Start(t, options[0])
 	options[1].Cluster.Routes = []*url.URL{{Scheme: "nats", Host: first.ClusterAddr().String()}}
 	second := testkit.Start(t, options[1])
-	admin := join(t, first, sys.User("admin", nil).Option())
+	admin := testkit.Connect(t, first, sys.User("admin", nil).Option())
 	text := a.JWT()
-	ask(t, admin, "$SYS.REQ.CLAIMS.UPDATE", text, "jwt updated")
+	testkit.WantResponse(t, admin, "$SYS.REQ.CLAIMS.UPDATE", text, "jwt updated")
 	file := filepath.Join(options[1].Operator.Resolver.Dir, a.ID+".jwt")
 	there := func() bool { _, err := os.Stat(file); return err == nil }
 	testkit.Eventually(t, "the account on the second server", there)
@@ -230,7 +201,7 @@ func TestDeletedMeanwhile(t *testing.T) {
 	c := jwt.NewGenericClaims(op.ID)
 	c.Data["accounts"] = []any{a.ID}
 	request := op.Sign(c)
-	ask(t, admin, "$SYS.REQ.CLAIMS.DELETE", request, "deleted 1 accounts")
+	testkit.WantResponse(t, admin, "$SYS.REQ.CLAIMS.DELETE", request, "deleted 1 accounts")
 	repeated, err := admin.SubscribeSync("$SYS.REQ.CLAIMS.DELETE")
 	if err != nil {
 		t.Fatal(err)
@@ -243,23 +214,23 @@ func TestDeletedMeanwhile(t *testing.T) {
 	if n, _, err := repeated.Pending(); err != nil || n > 0 {
 		t.Errorf("the request is repeated where a nats-server would carry it out: %d times, %v", n, err)
 	}
-	refused(t, first, "a deleted account", a.User("x", nil).Option())
-	refused(t, second, "a deleted account", a.User("x", nil).Option())
+	testkit.WantRefused(t, first, "a deleted account", a.User("x", nil).Option())
+	testkit.WantRefused(t, second, "a deleted account", a.User("x", nil).Option())
 
 	// An administrator can restore it, even with the same JWT, no matter which server repeats the request.
-	ask(t, admin, "$SYS.REQ.CLAIMS.UPDATE", text, "jwt updated")
+	testkit.WantResponse(t, admin, "$SYS.REQ.CLAIMS.UPDATE", text, "jwt updated")
 	both := func(line string, times int) {
 		t.Helper()
 		testkit.Eventually(t, line, func() bool { return first.Log.Count(line) == times && second.Log.Count(line) == times-1 })
 	}
 	both("jwt updated", 2) // the second server has restarted
 	before := first.Log.Count("deleted 1 accounts")
-	ask(t, admin, "$SYS.REQ.CLAIMS.DELETE", request, "deleted 1 accounts")
+	testkit.WantResponse(t, admin, "$SYS.REQ.CLAIMS.DELETE", request, "deleted 1 accounts")
 	testkit.Eventually(t, "the request on both servers", func() bool {
 		return first.Log.Count("deleted 1 accounts") > before && second.Log.Count("deleted 1 accounts") > 1
 	})
-	join(t, first, a.User("x", nil).Option())
-	join(t, second, a.User("x", nil).Option())
+	testkit.Connect(t, first, a.User("x", nil).Option())
+	testkit.Connect(t, second, a.User("x", nil).Option())
 }
 
 // TestBackMeanwhile: if a deleted account was restored while a server was down, that server restores it too, but not
@@ -278,10 +249,10 @@ func TestBackMeanwhile(t *testing.T) {
 	first := testkit.Start(t, options[0])
 	options[1].Cluster.Routes = []*url.URL{{Scheme: "nats", Host: first.ClusterAddr().String()}}
 	second := testkit.Start(t, options[1])
-	admin := join(t, first, sys.User("admin", nil).Option())
+	admin := testkit.Connect(t, first, sys.User("admin", nil).Option())
 	text := a.JWT()
-	ask(t, admin, "$SYS.REQ.CLAIMS.UPDATE", text, "jwt updated")
-	ask(t, admin, "$SYS.REQ.CLAIMS.UPDATE", b.JWT(), "jwt updated")
+	testkit.WantResponse(t, admin, "$SYS.REQ.CLAIMS.UPDATE", text, "jwt updated")
+	testkit.WantResponse(t, admin, "$SYS.REQ.CLAIMS.UPDATE", b.JWT(), "jwt updated")
 	there := func(id string) bool {
 		_, err := os.Stat(filepath.Join(options[1].Operator.Resolver.Dir, id+".jwt"))
 		return err == nil
@@ -289,15 +260,15 @@ func TestBackMeanwhile(t *testing.T) {
 	testkit.Eventually(t, "both accounts on the second server", func() bool { return there(a.ID) && there(b.ID) })
 	c := jwt.NewGenericClaims(op.ID)
 	c.Data["accounts"] = []any{a.ID, b.ID}
-	ask(t, admin, "$SYS.REQ.CLAIMS.DELETE", op.Sign(c), "deleted 2 accounts")
+	testkit.WantResponse(t, admin, "$SYS.REQ.CLAIMS.DELETE", op.Sign(c), "deleted 2 accounts")
 	testkit.Eventually(t, "no account on the second server", func() bool { return !there(a.ID) && !there(b.ID) })
 	second.Shutdown()
-	ask(t, admin, "$SYS.REQ.CLAIMS.UPDATE", text, "jwt updated")
-	user := join(t, first, a.User("x", nil).Option(), nats.NoReconnect())
+	testkit.WantResponse(t, admin, "$SYS.REQ.CLAIMS.UPDATE", text, "jwt updated")
+	user := testkit.Connect(t, first, a.User("x", nil).Option(), nats.NoReconnect())
 	second = testkit.Start(t, options[1])
 	testkit.Eventually(t, "the account on the second server", func() bool { return there(a.ID) })
-	join(t, second, a.User("x", nil).Option())
-	refused(t, second, "an account that is still deleted", b.User("x", nil).Option())
+	testkit.Connect(t, second, a.User("x", nil).Option())
+	testkit.WantRefused(t, second, "an account that is still deleted", b.User("x", nil).Option())
 	if err := user.Flush(); err != nil {
 		t.Errorf("a user of the account on the first server: %v", err)
 	}
@@ -318,7 +289,7 @@ func TestOldDeletion(t *testing.T) {
 	first := testkit.Start(t, options[0])
 	options[1].Cluster.Routes = []*url.URL{{Scheme: "nats", Host: first.ClusterAddr().String()}}
 	second := testkit.Start(t, options[1])
-	admin := join(t, first, sys.User("admin", nil).Option())
+	admin := testkit.Connect(t, first, sys.User("admin", nil).Option())
 	file := func(id string) string { return filepath.Join(options[1].Operator.Resolver.Dir, id+".jwt") }
 	has := func(id, text string) func() bool {
 		return func() bool { got, err := os.ReadFile(file(id)); return err == nil && string(got) == text }
@@ -326,7 +297,7 @@ func TestOldDeletion(t *testing.T) {
 	pushes := 0
 	push := func(id, text string) { // the response comes from whichever server is faster
 		t.Helper()
-		ask(t, admin, "$SYS.REQ.CLAIMS.UPDATE", text, "jwt updated")
+		testkit.WantResponse(t, admin, "$SYS.REQ.CLAIMS.UPDATE", text, "jwt updated")
 		pushes++
 		testkit.Eventually(t, "the account on both servers", func() bool { return first.Log.Count("jwt updated") >= pushes && has(id, text)() })
 	}
@@ -337,7 +308,7 @@ func TestOldDeletion(t *testing.T) {
 	c := jwt.NewGenericClaims(op.ID)
 	c.Data["accounts"] = []any{a.ID, b.ID}
 	request := op.Sign(c)
-	ask(t, admin, "$SYS.REQ.CLAIMS.DELETE", request, "deleted 2 accounts")
+	testkit.WantResponse(t, admin, "$SYS.REQ.CLAIMS.DELETE", request, "deleted 2 accounts")
 
 	// One gets a new JWT, and the other is restored with its old one.
 	newA := ""
@@ -359,7 +330,7 @@ func TestOldDeletion(t *testing.T) {
 	}
 	var users []*nats.Conn
 	for _, of := range []*testkit.Tenant{a, b} {
-		users = append(users, join(t, second, of.User("x", nil).Option(), nats.NoReconnect()))
+		users = append(users, testkit.Connect(t, second, of.User("x", nil).Option(), nats.NoReconnect()))
 	}
 	repeated, err := json.Marshal(map[string]any{"request": request, "gone": []string{a.ID, b.ID}})
 	if err != nil {
@@ -391,5 +362,5 @@ func TestAccountServer(t *testing.T) {
 	text.Store(a.JWT())
 	o := &server.Options{}
 	o.Operator.JWTs = []string{op.JWT}
-	join(t, testkit.Start(t, o), a.User("x", nil).Option())
+	testkit.Connect(t, testkit.Start(t, o), a.User("x", nil).Option())
 }

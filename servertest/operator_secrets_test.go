@@ -21,13 +21,13 @@ func TestNoSecrets(t *testing.T) {
 	sys, a := op.Account("SYS"), op.Account("A")
 	bearer := func(c *jwt.UserClaims) { c.BearerToken = true }
 	token, guest := a.User("token", bearer).JWT, a.User("guest", bearer).JWT
-	o := operatorOptions(op, sys, a)
+	o := testkit.OperatorOptions(op, sys, a)
 	o.SystemAccount, o.Operator.Sentinel, o.Trace = sys.ID, guest, true
 	o.HTTPHost, o.HTTPPort = "127.0.0.1", -1
 	s := testkit.Start(t, o)
-	events := receive(t, join(t, s, sys.User("admin", nil).Option()), "$SYS.>")
-	nc := join(t, s, nats.UserJWT(func() (string, error) { return token, nil }, func([]byte) ([]byte, error) { return nil, nil }))
-	join(t, s)
+	events := testkit.Receive(t, testkit.Connect(t, s, sys.User("admin", nil).Option()), "$SYS.>")
+	nc := testkit.Connect(t, s, nats.UserJWT(func() (string, error) { return token, nil }, func([]byte) ([]byte, error) { return nil, nil }))
+	testkit.Connect(t, s)
 	seen := s.Text(t, "/connz?auth=1&subs=1&state=all") + s.Text(t, "/accountz?acc="+a.ID) + s.Text(t, "/varz")
 	nc.Close()
 	for e := events(testkit.Patience); ; e = events(testkit.Patience) {
@@ -62,13 +62,13 @@ func TestNoSecretsOfFiles(t *testing.T) {
 	o.Cluster = server.Cluster{Name: "C", Host: "127.0.0.1", Port: -1, Username: "r", Password: "secret-route"}
 	o.LeafNodes.Remotes = []*server.RemoteLeaf{{Account: "A", URLs: []*url.URL{{Scheme: "nats", User: url.UserPassword("l", "secret-leaf"), Host: hub.LeafNodeAddr().String()}}}}
 	s := testkit.StartLogging(t, o, slog.Level(-8))
-	events := receive(t, join(t, s, nats.UserInfo("sys", "secret-sys")), "$SYS.>")
+	events := testkit.Receive(t, testkit.Connect(t, s, nats.UserInfo("sys", "secret-sys")), "$SYS.>")
 	token := i.Token(map[string]any{"sub": "joe"})
 	for _, as := range []nats.Option{nats.UserInfo("ann", "secret-ann"), nats.Token(token)} {
-		join(t, s, as).Close()
+		testkit.Connect(t, s, as).Close()
 	}
-	refused(t, s, "a wrong password", nats.UserInfo("ann", "secret-wrong"))
-	refused(t, s, "a wrong token", nats.Token("secret-token"))
+	testkit.WantRefused(t, s, "a wrong password", nats.UserInfo("ann", "secret-wrong"))
+	testkit.WantRefused(t, s, "a wrong token", nats.Token("secret-token"))
 	nc, err := nats.Connect(s.WebSocketURL(), nats.WebSocketConnectionHeaders(http.Header{"Cookie": {"user=ann; pw=secret-ann"}}))
 	if err != nil {
 		t.Fatal(err)

@@ -23,11 +23,11 @@ func TestAccountStreams(t *testing.T) {
 	plain, tiered, none := op.Account("PLAIN"), op.Account("TIERED"), op.Account("NONE")
 	plain.Claims.Limits.JetStreamLimits = jwt.JetStreamLimits{DiskStorage: 4096, MemoryStorage: -1, Streams: 1, Consumer: -1}
 	tiered.Claims.Limits.JetStreamTieredLimits = jwt.JetStreamTieredLimits{"R1": {DiskStorage: 4096, Streams: -1, Consumer: -1}}
-	o := operatorOptions(op, plain, tiered, none)
+	o := testkit.OperatorOptions(op, plain, tiered, none)
 	o.JetStream, o.StoreDir = true, t.TempDir()
 	s := testkit.Start(t, o)
 	of := func(a *testkit.Tenant) jetstream.JetStream {
-		js, err := jetstream.New(join(t, s, a.User("x", nil).Option()))
+		js, err := jetstream.New(testkit.Connect(t, s, a.User("x", nil).Option()))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -95,7 +95,7 @@ func TestAccountStreamsOfACluster(t *testing.T) {
 		a.Claims.Limits.JetStreamTieredLimits = jwt.JetStreamTieredLimits{"R3": {DiskStorage: -1, Streams: -1, Consumer: -1}}
 		accounts = append(accounts, a)
 	}
-	o := operatorOptions(op, append(accounts, sys)...)
+	o := testkit.OperatorOptions(op, append(accounts, sys)...)
 	o.SystemAccount = sys.ID
 	servers := servertest.RunCluster(t, o)
 	for i, a := range accounts {

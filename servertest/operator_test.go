@@ -4,10 +4,8 @@ import (
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/base64"
-	"errors"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/nats-io/jwt/v2"
 	"github.com/nats-io/nats.go"
@@ -17,100 +15,31 @@ import (
 	"dunlin/server"
 )
 
-// operatorMode starts a server that has the accounts in memory.
-func operatorMode(t *testing.T, op *testkit.Operator, accounts ...*testkit.Tenant) *testkit.Server {
-	t.Helper()
-	return testkit.Start(t, operatorOptions(op, accounts...))
-}
-
-func operatorOptions(op *testkit.Operator, accounts ...*testkit.Tenant) *server.Options {
-	o := &server.Options{}
-	o.Operator.JWTs, o.Operator.Resolver.Type, o.Operator.Preload = []string{op.JWT}, "memory", testkit.Preload(accounts...)
-	return o
-}
-
-// expiresSoon returns an expiry time for a JWT. It is rounded down to whole seconds, and leaves at least two to log in.
-func expiresSoon() int64 { return time.Now().Add(3 * time.Second).Unix() }
-
-// tryJoin connects to s only, and does not reconnect.
-func tryJoin(s *testkit.Server, more ...nats.Option) (*nats.Conn, error) {
-	return nats.Connect(s.ClientURL(), append(more, nats.NoReconnect(), nats.IgnoreDiscoveredServers(), nats.Timeout(testkit.Patience))...)
-}
-
-// join connects or fails the test.
-func join(t *testing.T, s *testkit.Server, more ...nats.Option) *nats.Conn {
-	t.Helper()
-	nc, err := tryJoin(s, more...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(nc.Close)
-	return nc
-}
-
-// refused tries to connect and expects an authorization violation.
-func refused(t *testing.T, s *testkit.Server, why string, more ...nats.Option) {
-	t.Helper()
-	nc, err := tryJoin(s, more...)
-	if err == nil {
-		nc.Close()
-	}
-	if !errors.Is(err, nats.ErrAuthorization) {
-		t.Errorf("%s: %v; want an authorization violation", why, err)
-	}
-}
-
-// receive subscribes, and returns a function that waits for the next message.
-func receive(t *testing.T, nc *nats.Conn, subj string) func(d time.Duration) string {
-	t.Helper()
-	sub, err := nc.SubscribeSync(subj)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := nc.Flush(); err != nil {
-		t.Fatal(err)
-	}
-	return func(d time.Duration) string {
-		m, err := sub.NextMsg(d)
-		if err != nil {
-			return err.Error()
-		}
-		return m.Subject + " " + string(m.Data)
-	}
-}
-
-func publish(t *testing.T, nc *nats.Conn, subj, text string) {
-	t.Helper()
-	if err := errors.Join(nc.Publish(subj, []byte(text)), nc.Flush()); err != nil {
-		t.Fatal(err)
-	}
-}
-
 // TestCredentials: users log in with files written by nsc, and accounts are isolated.
 func TestCredentials(t *testing.T) {
 	testkit.NothingLeft(t)
 	op := testkit.NewOperator(t, nil)
 	a, b := op.Account("A"), op.Account("B")
-	s := operatorMode(t, op, a, b)
-	ann, ben := join(t, s, nats.UserCredentials(a.User("ann", nil).File())), join(t, s, nats.UserCredentials(b.User("ben", nil).File()))
-	atAnn, atBen := receive(t, ann, "x"), receive(t, ben, "x")
-	publish(t, ann, "x", "1")
+	s := testkit.StartOperator(t, op, a, b)
+	ann, ben := testkit.Connect(t, s, nats.UserCredentials(a.User("ann", nil).File())), testkit.Connect(t, s, nats.UserCredentials(b.User("ben", nil).File()))
+	atAnn, atBen := testkit.Receive(t, ann, "x"), testkit.Receive(t, ben, "x")
+	testkit.Publish(t, ann, "x", "1")
 	if got := atAnn(testkit.Patience); got != "x 1" {
 		t.Error("in the account:", got)
 	}
-	publish(t, ben, "x", "2")
+	testkit.Publish(t, ben, "x", "2")
 	if got := atBen(testkit.Patience); got != "x 2" {
 		t.Error("in the other account, where the first message must not be:", got)
 	}
 
 	stranger := testkit.NewOperator(t, nil)
 	foreign := stranger.Account("A")
-	refused(t, s, "an account that is unknown", foreign.User("eve", nil).Option())
-	refused(t, s, "no credentials")
-	refused(t, s, "a password", nats.UserInfo("ann", "x"))
+	testkit.WantRefused(t, s, "an account that is unknown", foreign.User("eve", nil).Option())
+	testkit.WantRefused(t, s, "no credentials")
+	testkit.WantRefused(t, s, "a password", nats.UserInfo("ann", "x"))
 	other := a.User("other", nil)
-	refused(t, s, "another user's JWT", (&testkit.Credentials{Signer: other.Signer, JWT: a.User("ann", nil).JWT}).Option())
-	refused(t, s, "a forged JWT", forged(a.User("ann", nil)))
+	testkit.WantRefused(t, s, "another user's JWT", (&testkit.Credentials{Signer: other.Signer, JWT: a.User("ann", nil).JWT}).Option())
+	testkit.WantRefused(t, s, "a forged JWT", forged(a.User("ann", nil)))
 }
 
 // forged uses the signature of another JWT.
@@ -134,14 +63,14 @@ func TestAccountRules(t *testing.T) {
 		{Name: "news", Account: a.ID, Subject: "news.*", LocalSubject: "from.a.*", Type: jwt.Stream},
 		{Name: "help", Account: a.ID, Subject: "help", LocalSubject: "ask.a", Type: jwt.Service},
 	}
-	s := operatorMode(t, op, a, b)
-	ann := join(t, s, a.User("ann", nil).Option())
-	ben := join(t, s, b.User("ben", nil).Option())
-	news := receive(t, ben, "from.a.*")
+	s := testkit.StartOperator(t, op, a, b)
+	ann := testkit.Connect(t, s, a.User("ann", nil).Option())
+	ben := testkit.Connect(t, s, b.User("ben", nil).Option())
+	news := testkit.Receive(t, ben, "from.a.*")
 	if _, err := ann.Subscribe("help", func(m *nats.Msg) { _ = m.Respond([]byte("here")) }); err != nil {
 		t.Fatal(err)
 	}
-	publish(t, ann, "news.x", "1")
+	testkit.Publish(t, ann, "news.x", "1")
 	if got := news(testkit.Patience); got != "from.a.x 1" {
 		t.Error("an imported stream:", got)
 	}
@@ -149,12 +78,12 @@ func TestAccountRules(t *testing.T) {
 		t.Error("an imported service:", err)
 	}
 	testkit.Eventually(t, "the account's payload", func() bool { return ann.MaxPayload() == 64 })
-	join(t, s, a.User("two", nil).Option())
+	testkit.Connect(t, s, a.User("two", nil).Option())
 	if _, err := nats.Connect(s.ClientURL(), a.User("three", nil).Option()); err == nil || !strings.Contains(err.Error(), "maximum account active connections exceeded") {
 		t.Error("a third connection:", err)
 	}
-	publish(t, ann, "secret.x", "")
-	publish(t, ann, "y", "") // the violation arrives before the response to PING
+	testkit.Publish(t, ann, "secret.x", "")
+	testkit.Publish(t, ann, "y", "") // the violation arrives before the response to PING
 	testkit.Eventually(t, "the violation", func() bool { return s.Log.Count("Publish Violation", "secret.x") == 1 })
 }
 
@@ -173,7 +102,7 @@ func TestOperatorOptions(t *testing.T) {
 		{func(o *server.Options) { o.Auth.Users = []*server.User{{Name: "x", Password: "x"}} }, "users"},
 		{func(o *server.Options) { o.Accounts = []*server.Account{{Name: "X"}} }, "accounts"},
 	} {
-		o := operatorOptions(op, a)
+		o := testkit.OperatorOptions(op, a)
 		c.change(o)
 		if _, err := server.New(o); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("want an error about %s, got %v", c.want, err)
@@ -186,11 +115,11 @@ func TestOperatorsInMonitoring(t *testing.T) {
 	testkit.NothingLeft(t)
 	op := testkit.NewOperator(t, nil)
 	a, b := op.Account("A"), op.Account("B")
-	o := operatorOptions(op, a, b)
+	o := testkit.OperatorOptions(op, a, b)
 	o.HTTPPort, o.Operator.Pinned = -1, []string{a.ID}
 	s := testkit.Start(t, o)
-	join(t, s, a.User("x", nil).Option())
-	refused(t, s, "an account that is not pinned", b.User("x", nil).Option())
+	testkit.Connect(t, s, a.User("x", nil).Option())
+	testkit.WantRefused(t, s, "an account that is not pinned", b.User("x", nil).Option())
 	var v struct {
 		JWTs      []string `json:"trusted_operators_jwt"`
 		Operators []struct {
@@ -209,7 +138,7 @@ func TestStrangeJWTs(t *testing.T) {
 	testkit.NothingLeft(t)
 	op := testkit.NewOperator(t, nil)
 	a := op.Account("A")
-	o := operatorOptions(op, a)
+	o := testkit.OperatorOptions(op, a)
 	o.MaxControlLine = 4 << 20
 	o.Auth.Timeout = testkit.Patience // parsing two megabytes is slow with the race detector
 	s := testkit.Start(t, o)
@@ -228,7 +157,7 @@ func TestStrangeJWTs(t *testing.T) {
 		"that of a stranger":    testkit.NewSigner(t, nkeys.CreateAccount).Sign(jwt.NewUserClaims(u.ID)),
 		"two megabytes":         parts[0] + "." + encode([]byte(`{"name":"`+strings.Repeat("x", 2<<20)+`"}`)) + "." + parts[2],
 	} {
-		refused(t, s, name, (&testkit.Credentials{Signer: u.Signer, JWT: text}).Option())
+		testkit.WantRefused(t, s, name, (&testkit.Credentials{Signer: u.Signer, JWT: text}).Option())
 	}
-	join(t, s, u.Option())
+	testkit.Connect(t, s, u.Option())
 }

@@ -73,8 +73,8 @@ func TestPushedInOneSecond(t *testing.T) {
 	texts := twins(t, a, 3)
 	var admins []*nats.Conn
 	for _, s := range servers {
-		admin := join(t, s, sys.User("admin", nil).Option())
-		ask(t, admin, push, texts[0], "jwt updated")
+		admin := testkit.Connect(t, s, sys.User("admin", nil).Option())
+		testkit.WantResponse(t, admin, push, texts[0], "jwt updated")
 		admins = append(admins, admin)
 	}
 	// Both at once: a server compares its JWT with the others a second after the push.
@@ -112,7 +112,7 @@ func TestLateAnswerSettles(t *testing.T) {
 	other.Cluster = o.Cluster
 	other.Cluster.Port, other.Cluster.Routes = -1, []*url.URL{{Scheme: "nats", Host: s.ClusterAddr().String()}}
 	testkit.Start(t, other)
-	admin := join(t, s, sys.User("admin", nil).Option())
+	admin := testkit.Connect(t, s, sys.User("admin", nil).Option())
 	testkit.Eventually(t, "the first server knows the second", func() bool {
 		m, err := admin.Request("$SYS.REQ.SERVER."+s.ID()+".STATSZ", nil, testkit.Patience)
 		return err == nil && strings.Contains(string(m.Data), `"active_servers":2`)
@@ -124,7 +124,7 @@ func TestLateAnswerSettles(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, text := range texts {
-			ask(t, admin, "$SYS.REQ.ACCOUNT."+of.ID+".CLAIMS.UPDATE", text, "jwt update")
+			testkit.WantResponse(t, admin, "$SYS.REQ.ACCOUNT."+of.ID+".CLAIMS.UPDATE", text, "jwt update")
 		}
 		m, err := sub.NextMsg(testkit.Patience)
 		if err != nil {
@@ -173,8 +173,8 @@ func TestReturnWithOtherJWT(t *testing.T) {
 		got, err := os.ReadFile(filepath.Join(options[server].Operator.Resolver.Dir, of.ID+".jwt"))
 		return err == nil && string(got) == text
 	}
-	admin := join(t, servers[0], sys.User("admin", nil).Option())
-	push := func(text string) { ask(t, admin, "$SYS.REQ.CLAIMS.UPDATE", text, "jwt updated") }
+	admin := testkit.Connect(t, servers[0], sys.User("admin", nil).Option())
+	push := func(text string) { testkit.WantResponse(t, admin, "$SYS.REQ.CLAIMS.UPDATE", text, "jwt updated") }
 	push(texts[0])
 	testkit.Eventually(t, "the account is on both servers", func() bool { return has(1, a, texts[0]) })
 	servers[1].Shutdown()

@@ -25,7 +25,7 @@ func TestWhoMayLogIn(t *testing.T) {
 	strict.Claims.Limits.DisallowBearer = true
 	revoked := a.User("revoked", nil)
 	a.Claims.Revocations = jwt.RevocationList{revoked.ID: time.Now().Unix()}
-	s := operatorMode(t, op, a, strict)
+	s := testkit.StartOperator(t, op, a, strict)
 
 	bearer := func(c *jwt.UserClaims) { c.BearerToken = true }
 	clock := func(after time.Duration) string { return time.Now().UTC().Add(after).Format("15:04:05") }
@@ -52,8 +52,8 @@ func TestWhoMayLogIn(t *testing.T) {
 		{"revocations", a.User("x", nil).Option(), revoked.Option()},
 		{"proxies", a.User("x", nil).Option(), a.User("x", func(c *jwt.UserClaims) { c.ProxyRequired = true }).Option()},
 	} {
-		join(t, s, c.in)
-		refused(t, s, c.rule, c.out)
+		testkit.Connect(t, s, c.in)
+		testkit.WantRefused(t, s, c.rule, c.out)
 	}
 }
 
@@ -62,16 +62,16 @@ func TestUserLimits(t *testing.T) {
 	testkit.NothingLeft(t)
 	op := testkit.NewOperator(t, nil)
 	a := op.Account("A")
-	s := operatorMode(t, op, a)
-	nc := join(t, s, a.User("x", func(c *jwt.UserClaims) { c.Limits.Subs, c.Limits.Payload = 1, 8 }).Option())
+	s := testkit.StartOperator(t, op, a)
+	nc := testkit.Connect(t, s, a.User("x", func(c *jwt.UserClaims) { c.Limits.Subs, c.Limits.Payload = 1, 8 }).Option())
 	testkit.Eventually(t, "the user's payload", func() bool { return nc.MaxPayload() == 8 })
-	first := receive(t, nc, "a")
+	first := testkit.Receive(t, nc, "a")
 	second, err := nc.SubscribeSync("b")
 	if err != nil {
 		t.Fatal(err)
 	}
-	publish(t, nc, "b", "1")
-	publish(t, nc, "a", "2")
+	testkit.Publish(t, nc, "b", "1")
+	testkit.Publish(t, nc, "a", "2")
 	if got := first(testkit.Patience); got != "a 2" {
 		t.Errorf("the first subscription received %q", got)
 	}
@@ -94,25 +94,25 @@ func TestRoles(t *testing.T) {
 		"name.{{name()}}", "subject.{{subject()}}", "tag.{{tag(room)}}", "account.{{account-name()}}", "key.{{account-subject()}}", "site.{{account-tag(site)}}", "none.{{tag(none)}}",
 	}
 	a.Claims.SigningKeys.AddScopedSigner(role)
-	s := operatorMode(t, op, a)
-	all := receive(t, join(t, s, a.User("all", nil).Option()), ">")
+	s := testkit.StartOperator(t, op, a)
+	all := testkit.Receive(t, testkit.Connect(t, s, a.User("all", nil).Option()), ">")
 	scoped := func(c *jwt.UserClaims) {
 		c.SetScoped(true)
 		c.Tags.Add("room:1", "room:2")
 	}
 	u := a.UserBy(key, "lamp", scoped)
-	nc := join(t, s, u.Option())
+	nc := testkit.Connect(t, s, u.Option())
 	for _, subj := range []string{"name.lamp", "subject." + u.ID, "tag.1", "tag.2", "account.ACC", "key." + a.ID, "site.berlin"} {
-		publish(t, nc, subj, "")
+		testkit.Publish(t, nc, subj, "")
 		if got := all(testkit.Patience); got != subj+" " {
 			t.Errorf("%s: %q", subj, got)
 		}
 	}
 	for _, subj := range []string{"name.other", "tag.3", "none.x", "site.rome", "x"} {
-		publish(t, nc, subj, "")
+		testkit.Publish(t, nc, subj, "")
 		testkit.Eventually(t, "the refusal of "+subj, func() bool { return s.Log.Count("Publish Violation", `"`+subj+`"`) == 1 })
 	}
-	refused(t, s, "permissions beside those of the role", a.UserBy(key, "x", func(c *jwt.UserClaims) { c.Pub.Allow = jwt.StringList{">"} }).Option())
+	testkit.WantRefused(t, s, "permissions beside those of the role", a.UserBy(key, "x", func(c *jwt.UserClaims) { c.Pub.Allow = jwt.StringList{">"} }).Option())
 }
 
 // TestActivation: an export that requires a token is available to accounts that have one.
@@ -154,18 +154,18 @@ func TestActivation(t *testing.T) {
 	for _, a := range []*testkit.Tenant{own, other} {
 		a.Claims.Imports = jwt.Imports{{Name: "i", Account: from.ID, Subject: jwt.Subject("own." + own.ID + ".x"), Type: jwt.Stream}}
 	}
-	s := operatorMode(t, op, append(accounts, own, other)...)
-	publisher := join(t, s, from.User("x", nil).Option())
+	s := testkit.StartOperator(t, op, append(accounts, own, other)...)
+	publisher := testkit.Connect(t, s, from.User("x", nil).Option())
 	for _, c := range []struct {
 		name string
 		to   *testkit.Tenant
 		gets bool
 	}{{"a token", good, true}, {"no token", bare, false}, {"an expired token", expired, false}, {"a revoked token", revoked, false}, {"its own subject", own, true}, {"that of another", other, false}} {
 		subj := string(c.to.Claims.Imports[0].Subject)
-		nc := join(t, s, c.to.User("x", nil).Option())
-		next := receive(t, nc, ">")
-		publish(t, publisher, subj, "1")
-		publish(t, nc, "end", "")
+		nc := testkit.Connect(t, s, c.to.User("x", nil).Option())
+		next := testkit.Receive(t, nc, ">")
+		testkit.Publish(t, publisher, subj, "1")
+		testkit.Publish(t, nc, "end", "")
 		want := "end "
 		if c.gets {
 			want = subj + " 1"
@@ -181,16 +181,16 @@ func TestSentinel(t *testing.T) {
 	testkit.NothingLeft(t)
 	op := testkit.NewOperator(t, nil)
 	a := op.Account("A")
-	o := operatorOptions(op, a)
+	o := testkit.OperatorOptions(op, a)
 	o.Operator.Sentinel = a.User("guest", func(c *jwt.UserClaims) {
 		c.BearerToken = true
 		c.Pub.Allow = jwt.StringList{"guests"}
 	}).JWT
 	s := testkit.Start(t, o)
-	all := receive(t, join(t, s, a.User("x", nil).Option()), ">")
-	guest := join(t, s)
-	publish(t, guest, "private", "")
-	publish(t, guest, "guests", "")
+	all := testkit.Receive(t, testkit.Connect(t, s, a.User("x", nil).Option()), ">")
+	guest := testkit.Connect(t, s)
+	testkit.Publish(t, guest, "private", "")
+	testkit.Publish(t, guest, "guests", "")
 	if got := all(testkit.Patience); got != "guests " {
 		t.Errorf("from a client without credentials: %q", got)
 	}
@@ -200,7 +200,7 @@ func TestSentinel(t *testing.T) {
 func TestJWTOverMQTT(t *testing.T) {
 	op := testkit.NewOperator(t, nil)
 	a := op.Account("A")
-	o := operatorOptions(op, a)
+	o := testkit.OperatorOptions(op, a)
 	o.MQTT = server.MQTT{Host: "127.0.0.1", Port: -1}
 	s := testkit.Start(t, o)
 	login := func(u *testkit.Credentials) *testkit.MQTT {
@@ -214,8 +214,8 @@ func TestJWTOverMQTT(t *testing.T) {
 	}
 	in := login(a.User("device", bearer))
 	in.Want(0x20, 0, 0)
-	nc := join(t, s, a.User("x", nil).Option())
-	next := receive(t, nc, ">")
+	nc := testkit.Connect(t, s, a.User("x", nil).Option())
+	next := testkit.Receive(t, nc, ">")
 	in.Send(0x30, "no", []byte("1"))
 	in.Send(0x30, "ok", []byte("2"))
 	if got := next(testkit.Patience); got != "ok 2" {

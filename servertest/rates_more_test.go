@@ -29,14 +29,14 @@ func TestSlowedLeafNode(t *testing.T) {
 	edge := testkit.Start(t, &server.Options{LeafNodes: server.LeafNodes{Remotes: []*server.RemoteLeaf{{
 		URLs: []*url.URL{{Scheme: "nats-leaf", Host: hub.LeafNodeAddr().String(), User: url.UserPassword("ann", "ann")}},
 	}}}})
-	there := join(t, edge)
+	there := testkit.Connect(t, edge)
 	testkit.Eventually(t, "interest of the hub", func() bool {
-		publish(t, there, "x", "first")
+		testkit.Publish(t, there, "x", "first")
 		return len(got) > 0
 	})
 	before := len(got)
 	for range count - before {
-		publish(t, there, "x", "0123456789")
+		testkit.Publish(t, there, "x", "0123456789")
 	}
 	testkit.Eventually(t, "a pause", func() bool { return throttledIn(t, hub, "A").Pauses > 0 })
 	if bob := joins(t, hub, "bob"); bob.Publish("x", nil) != nil || bob.Flush() != nil {
@@ -65,10 +65,10 @@ func TestSlowedDialedLeafNode(t *testing.T) {
 		URLs: []*url.URL{{Scheme: "nats-leaf", Host: edge.LeafNodeAddr().String()}}, Account: "A", Hub: true,
 	}}
 	hub := testkit.Start(t, o)
-	next := receive(t, joins(t, hub, "amy"), "x")
-	there := join(t, edge)
+	next := testkit.Receive(t, joins(t, hub, "amy"), "x")
+	there := testkit.Connect(t, edge)
 	testkit.Eventually(t, "a pause", func() bool {
-		publish(t, there, "x", "hello")
+		testkit.Publish(t, there, "x", "hello")
 		return throttledIn(t, hub, "A").Pauses > 0
 	})
 	if got := next(testkit.Patience); got != "x hello" {
@@ -158,10 +158,10 @@ func TestOnlyAcknowledgementsAreFree(t *testing.T) {
 	testkit.NothingLeft(t)
 	s := testkit.Start(t, shared(server.RateLimits{}))
 	amy := joins(t, s, "amy")
-	next := receive(t, amy, "x")
+	next := testkit.Receive(t, amy, "x")
 	const count = 50
 	for range count {
-		publish(t, amy, "x", "hello")
+		testkit.Publish(t, amy, "x", "hello")
 	}
 	for range count {
 		if got := next(testkit.Patience); got != "x hello" {
@@ -172,7 +172,7 @@ func TestOnlyAcknowledgementsAreFree(t *testing.T) {
 		t.Fatal(err)
 	}
 	for range 3 {
-		publish(t, amy, "$JS.ACK.no", "")
+		testkit.Publish(t, amy, "$JS.ACK.no", "")
 	}
 	if st := throttledIn(t, s, "A"); st.Pauses == 0 {
 		t.Error("the messages did not wait")

@@ -186,7 +186,7 @@ func TestSlowedTransports(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer nc.Close()
-			next := receive(t, nc, "x")
+			next := testkit.Receive(t, nc, "x")
 			const count = 1000
 			for i := range count {
 				if err := nc.Publish("x", []byte(strings.Repeat(string(rune('a'+i%26)), i*7%3000))); err != nil {

@@ -8,6 +8,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"dunlin/internal/testkit"
 	"dunlin/servertest"
 )
 
@@ -17,16 +18,16 @@ func TestClientsReadWhatTheyWrite(t *testing.T) {
 	t.Parallel()
 	ctx, servers := t.Context(), servertest.RunCluster(t, nil)
 	connect := func(i int) (*nats.Conn, jetstream.JetStream) {
-		nc := must[*nats.Conn](t)(nats.Connect(servers[i].ClientURL()))
+		nc := testkit.Must[*nats.Conn](t)(nats.Connect(servers[i].ClientURL()))
 		t.Cleanup(nc.Close)
-		return nc, must[jetstream.JetStream](t)(jetstream.New(nc))
+		return nc, testkit.Must[jetstream.JetStream](t)(jetstream.New(nc))
 	}
 	nc, js := connect(0)
-	must[jetstream.KeyValue](t)(js.CreateKeyValue(ctx, jetstream.KeyValueConfig{Bucket: "B", Replicas: 3}))
+	testkit.Must[jetstream.KeyValue](t)(js.CreateKeyValue(ctx, jetstream.KeyValueConfig{Bucket: "B", Replicas: 3}))
 	var clients sync.WaitGroup
 	for i := range 9 {
 		_, js := connect(i % 3)
-		bucket := must[jetstream.KeyValue](t)(js.KeyValue(ctx, "B"))
+		bucket := testkit.Must[jetstream.KeyValue](t)(js.KeyValue(ctx, "B"))
 		clients.Go(func() {
 			key := fmt.Sprint("key", i)
 			read := 0
@@ -51,14 +52,4 @@ func TestClientsReadWhatTheyWrite(t *testing.T) {
 		_, _ = nc.Request("$JS.API.STREAM.LEADER.STEPDOWN.KV_B", nil, nats.DefaultTimeout) // there may be no leader at this moment
 	}
 	clients.Wait()
-}
-
-func must[T any](t *testing.T) func(v T, err error) T {
-	return func(v T, err error) T {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-		return v
-	}
 }

@@ -21,14 +21,6 @@ import (
 	"dunlin/server"
 )
 
-func web(change ...func(*server.WebSocket)) *server.Options {
-	o := &server.Options{WebSocket: server.WebSocket{Port: -1, NoTLS: true}}
-	for _, fn := range change {
-		fn(&o.WebSocket)
-	}
-	return o
-}
-
 func compressed(w *server.WebSocket) { w.Compression = true }
 
 // TestWebSocketClient: a client over WebSocket and one over TCP exchange messages.
@@ -36,7 +28,7 @@ func TestWebSocketClient(t *testing.T) {
 	testkit.NothingLeft(t)
 	for name, compress := range map[string]bool{"plain": false, "compressed": true} {
 		t.Run(name, func(t *testing.T) {
-			s := testkit.Start(t, web(func(w *server.WebSocket) { w.Compression = compress }))
+			s := testkit.Start(t, testkit.WebSocketOptions(func(w *server.WebSocket) { w.Compression = compress }))
 			browser, err := nats.Connect(s.WebSocketURL(), nats.Compression(compress))
 			if err != nil {
 				t.Fatal(err)
@@ -83,7 +75,7 @@ func TestWebSocketBacklog(t *testing.T) {
 		"TLS": func(w *server.WebSocket) { w.TLS = &server.TLS{CertFile: pair.CertFile, KeyFile: pair.KeyFile} },
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := testkit.StartLogging(t, web(change), 0)
+			s := testkit.StartLogging(t, testkit.WebSocketOptions(change), 0)
 			options := []nats.Option{nats.Compression(name == "compressed")}
 			if name == "TLS" {
 				options = append(options, nats.Secure(ca.Client()))
@@ -141,7 +133,7 @@ func size(n int) int { return 8 + n*n%20_000 }
 // TestWebSocketEnds: checks the close codes before and after the login.
 func TestWebSocketEnds(t *testing.T) {
 	testkit.NothingLeft(t)
-	s := testkit.Start(t, web(compressed))
+	s := testkit.Start(t, testkit.WebSocketOptions(compressed))
 	zeros := func(n int) []byte { return make([]byte, n) }
 	for name, c := range map[string]struct {
 		do   func(b *testkit.Browser)
@@ -177,7 +169,7 @@ func TestWebSocketEnds(t *testing.T) {
 // TestWebSocketPacked: a client that has not logged in cannot make the server store a long compressed message.
 func TestWebSocketPacked(t *testing.T) {
 	testkit.NothingLeft(t)
-	s := testkit.Start(t, web(compressed))
+	s := testkit.Start(t, testkit.WebSocketOptions(compressed))
 	var text []byte
 	random := rand.New(rand.NewPCG(1, 2))
 	for len(text) < 500_000 {
@@ -201,8 +193,8 @@ func TestWebSocketPacked(t *testing.T) {
 // TestWebSocketRequests: requests that are refused before there is a client.
 func TestWebSocketRequests(t *testing.T) {
 	testkit.NothingLeft(t)
-	patient := testkit.Start(t, web(func(w *server.WebSocket) { w.HandshakeTimeout = testkit.Patience }))
-	impatient := testkit.Start(t, web(func(w *server.WebSocket) { w.HandshakeTimeout = 300 * time.Millisecond }))
+	patient := testkit.Start(t, testkit.WebSocketOptions(func(w *server.WebSocket) { w.HandshakeTimeout = testkit.Patience }))
+	impatient := testkit.Start(t, testkit.WebSocketOptions(func(w *server.WebSocket) { w.HandshakeTimeout = 300 * time.Millisecond }))
 	if _, answer := testkit.AskWebSocket(t, patient, "/", "X: "+strings.Repeat("x", 32<<10)+"\r\n"); answer.StatusCode != http.StatusRequestHeaderFieldsTooLarge {
 		t.Errorf("an endless header is answered with %s", answer.Status)
 	}
@@ -230,7 +222,7 @@ func TestWebSocketTLS(t *testing.T) {
 	testkit.NothingLeft(t)
 	ca := testkit.NewAuthority(t)
 	first, second, ann := ca.Issue("first"), ca.Issue("second"), ca.Issue("ann")
-	opts := web(func(w *server.WebSocket) {
+	opts := testkit.WebSocketOptions(func(w *server.WebSocket) {
 		w.TLS = &server.TLS{CertFile: first.CertFile, KeyFile: first.KeyFile, CAFile: ca.File, VerifyAndMap: true, Verify: true}
 	})
 	opts.Auth.Users = []*server.User{{Name: "ann", Permissions: &server.Permissions{Publish: &server.Subjects{Allow: []string{"ann.>"}}}}, {Name: "bob"}}
@@ -291,7 +283,7 @@ func TestWebSocketOpens(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = taken.Close() }()
-	o := web()
+	o := testkit.WebSocketOptions()
 	port := o.WebSocket
 	o.WebSocket = server.WebSocket{}
 	s := testkit.Start(t, o)
@@ -305,7 +297,7 @@ func TestWebSocketOpens(t *testing.T) {
 		if err := s.ReloadOptions(testkit.Local(o)); err != nil {
 			t.Fatal(err)
 		}
-		nc := must[*nats.Conn](t)(nats.Connect(s.WebSocketURL()))
+		nc := testkit.Must[*nats.Conn](t)(nats.Connect(s.WebSocketURL()))
 		if err := nc.Flush(); err != nil {
 			t.Error(err)
 		}
@@ -319,7 +311,7 @@ func TestWebSocketAddresses(t *testing.T) {
 	testkit.NothingLeft(t)
 	var servers []*testkit.Server
 	for i := range 2 {
-		o := web()
+		o := testkit.WebSocketOptions()
 		o.LameDuckGracePeriod, o.LameDuckDuration = time.Second, 2*time.Second
 		o.Cluster = server.Cluster{Name: "c", Host: "127.0.0.1", Port: -1}
 		for _, s := range servers {
@@ -364,7 +356,7 @@ func TestWebSocketAddresses(t *testing.T) {
 // frame.
 func TestWebSocketLameDuck(t *testing.T) {
 	testkit.NothingLeft(t)
-	o := web()
+	o := testkit.WebSocketOptions()
 	o.LameDuckGracePeriod, o.LameDuckDuration = 500*time.Millisecond, time.Second
 	s := testkit.Start(t, o)
 	addr := s.WebSocketAddr().String()
@@ -389,7 +381,7 @@ func TestWebSocketLameDuck(t *testing.T) {
 // TestWebSocketEvents: the system account gets an event when a client connects over WebSocket.
 func TestWebSocketEvents(t *testing.T) {
 	testkit.NothingLeft(t)
-	o := web()
+	o := testkit.WebSocketOptions()
 	o.Accounts = []*server.Account{{Name: "$SYS"}, {Name: "A"}}
 	o.Auth.Users = []*server.User{{Name: "sys", Password: "sys", Account: "$SYS"}, {Name: "a", Password: "a", Account: "A"}}
 	s := testkit.Start(t, o)
@@ -421,7 +413,7 @@ func TestWebSocketEvents(t *testing.T) {
 
 // TestWebSocketWarnings: the log contains warnings about settings that have no effect.
 func TestWebSocketWarnings(t *testing.T) {
-	s := testkit.Start(t, web(func(w *server.WebSocket) { w.JWTCookie, w.Host = "jwt", "0.0.0.0" }))
+	s := testkit.Start(t, testkit.WebSocketOptions(func(w *server.WebSocket) { w.JWTCookie, w.Host = "jwt", "0.0.0.0" }))
 	s.Log.Wait(t, "websocket.jwt_cookie has no effect")
 	s.Log.Wait(t, "Websocket not configured with TLS")
 }
@@ -429,7 +421,7 @@ func TestWebSocketWarnings(t *testing.T) {
 // TestMQTTOverWebSocket: an MQTT client at the path /mqtt and a client over TCP exchange messages.
 func TestMQTTOverWebSocket(t *testing.T) {
 	s := testkit.StartMQTT(t, func(o *server.Options) {
-		o.WebSocket = web(compressed).WebSocket
+		o.WebSocket = testkit.WebSocketOptions(compressed).WebSocket
 		o.Auth.Users = []*server.User{{Name: "web", Password: "w", ConnectionTypes: []string{"MQTT_WS"}}, {Name: "n", Password: "n"}}
 	})
 	n := testkit.Join(t, s.Address(), `"user":"n","pass":"n"`)
@@ -455,7 +447,7 @@ func TestMQTTOverWebSocket(t *testing.T) {
 // TestPendingUpgrades: connections that have not asked for WebSocket yet count towards max_connections.
 func TestPendingUpgrades(t *testing.T) {
 	testkit.NothingLeft(t)
-	o := web(func(w *server.WebSocket) { w.HandshakeTimeout = time.Minute })
+	o := testkit.WebSocketOptions(func(w *server.WebSocket) { w.HandshakeTimeout = time.Minute })
 	o.MaxConn = 2
 	s := testkit.Start(t, o)
 	var silent []net.Conn

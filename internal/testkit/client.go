@@ -236,3 +236,9 @@ func (c *Client) Discard() {
 
 // Local returns the address of this end, as in the server's log.
 func (c *Client) Local() string { return c.LocalAddr().String() }
+
+// JoinAs connects with headers and "no responders", as a user whose password is the same as its name.
+func JoinAs(t *testing.T, s *Server, user string) *Client {
+	t.Helper()
+	return Join(t, s.Address(), `"verbose":false,"headers":true,"no_responders":true,"user":"`+user+`","pass":"`+user+`"`)
+}

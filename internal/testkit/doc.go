@@ -1,6 +1,6 @@
 // Package testkit is used by the tests of several packages. It has a server that runs in the test's process and
-// provides its log, a client for the raw protocol, certificates, a check for leaks, and functions that wait for a
-// condition.
+// provides its log, a client for the raw protocol, shorthands for the official client, certificates, a check for leaks,
+// and functions that wait for a condition.
 //
 // Owns: nothing that outlives a test; the test's cleanup removes everything.
 //

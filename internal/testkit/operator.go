@@ -4,6 +4,9 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
+
+	"dunlin/server"
 
 	"github.com/nats-io/jwt/v2"
 	"github.com/nats-io/nats.go"
@@ -140,3 +143,19 @@ func (u *Credentials) File() string {
 	}
 	return file
 }
+
+// StartOperator starts a server that has the accounts in memory.
+func StartOperator(t *testing.T, op *Operator, accounts ...*Tenant) *Server {
+	t.Helper()
+	return Start(t, OperatorOptions(op, accounts...))
+}
+
+// OperatorOptions returns the options of a server that has the accounts in memory.
+func OperatorOptions(op *Operator, accounts ...*Tenant) *server.Options {
+	o := &server.Options{}
+	o.Operator.JWTs, o.Operator.Resolver.Type, o.Operator.Preload = []string{op.JWT}, "memory", Preload(accounts...)
+	return o
+}
+
+// ExpiresSoon returns an expiry time for a JWT. It is rounded down to whole seconds, and leaves at least two to log in.
+func ExpiresSoon() int64 { return time.Now().Add(3 * time.Second).Unix() }
