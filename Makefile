@@ -19,7 +19,8 @@ export CGO_ENABLED := 0
 export GOFLAGS += -trimpath
 
 # The packages of the server, the slowest first. Their tests mostly wait, so the others can run in the meantime.
-PACKAGES := ./servertest ./server ./cmd/dunlin ./internal/engine/jetstream ./internal/peer/mqtt ./internal/peer/conn ./internal/...
+PACKAGES := ./server ./cmd/dunlin ./internal/engine/jetstream ./internal/peer/mqtt ./internal/peer/leafnode ./internal/peer/conn \
+  ./internal/... ./servertest
 # Tests that wait need no core, so more of them run at once than there are cores. Collecting garbage less often
 # saves time in the linker and in the simulations.
 TEST := GOGC=400 $(GO) test -vet=off -p 5 -parallel 8
@@ -30,6 +31,7 @@ FIXED := RAPID_SEED=1
 SEQUENTIAL := archtest|base/vault|core/balance|core/claims|core/consumer|core/mesh|core/subjects|proto/jsapi
 # Where most goroutines meet: the path of a message, and the logs of streams.
 CONCURRENT := ./server ./internal/engine/consensus ./internal/peer/conn ./internal/peer/client ./internal/peer/replication \
+  ./internal/peer/gateway ./internal/peer/leafnode ./internal/engine/traces ./internal/ops/system \
   ./internal/engine/journal ./internal/engine/broker ./internal/engine/local ./internal/engine/transfer \
   ./internal/core/sublist ./internal/core/interest ./internal/base/rcu ./internal/base/task
 # The parts of test-long.
