@@ -46,8 +46,7 @@ func (m *model) connect(crash bool) error {
 	if err := json.Unmarshal(m.stored, m.session); err != nil {
 		return err
 	}
-	m.session.Connect(m.window)
-	m.session.Released(func(id uint16) { m.wire = append(m.wire, packet{kind: "PUBREL", id: id}) })
+	m.session.Connect(m.window, func(id uint16) { m.wire = append(m.wire, packet{kind: "PUBREL", id: id}) })
 	return nil
 }
 
@@ -59,15 +58,15 @@ func (m *model) offer() error {
 			m.session.Skip(seq)
 			continue
 		}
-		switch o := m.session.Offer(seq, qos); o {
+		switch o := m.session.Offer(seq); o {
 		case Wait:
-			if m.session.Room() > 0 {
+			if m.session.Open() < m.window {
 				return fmt.Errorf("message %d waits although there is room", seq)
 			}
 			return nil
 		case Send, Resend:
 			m.kinds[fmt.Sprint("offer ", o)] = struct{}{}
-			m.wire = append(m.wire, packet{"PUBLISH", ID(seq), seq, qos})
+			m.wire = append(m.wire, packet{"PUBLISH", m.session.PacketID(seq), seq, qos})
 		case Ignore:
 		}
 	}
@@ -95,10 +94,10 @@ func (m *model) client(p packet) {
 // server takes one acknowledgement.
 func (m *model) server(p packet) {
 	if p.kind != "PUBREC" {
-		m.session.Acknowledge(p.id)
+		m.session.Acknowledge(p.id, Done)
 		return
 	}
-	if m.session.Receive(p.id) {
+	if m.session.Acknowledge(p.id, Received) {
 		m.save() // before PUBREL
 	}
 	m.wire = append(m.wire, packet{kind: "PUBREL", id: p.id})
@@ -113,7 +112,7 @@ func TestModel(t *testing.T) {
 			rnd: rnd, session: new(Cursor), window: 1 + rnd.IntN(6), open: map[uint16]bool{}, got: map[uint64]int{},
 			kinds: kinds,
 		}
-		m.session.Connect(m.window)
+		m.session.Connect(m.window, nil)
 		m.save()
 		if err := m.play(200); err != nil {
 			t.Fatalf("seed %d: %v", seed, err)
@@ -158,11 +157,11 @@ func (m *model) play(steps int) error {
 
 func TestPacketIDs(t *testing.T) {
 	s := new(Cursor)
-	s.Connect(10)
-	if s.Offer(5, 1) != Send || s.Offer(5+IDs, 1) != Wait {
+	s.Connect(10, func(uint16) {})
+	if s.Offer(5) != Send || s.Offer(5+LogIDs) != Wait {
 		t.Error("two open messages have the same packet id")
 	}
-	if s.Acknowledge(7) || !s.Acknowledge(ID(5)) || s.Offer(5+IDs, 1) != Send {
+	if s.Acknowledge(7, Done) || !s.Acknowledge(s.PacketID(5), Done) || s.Offer(5+LogIDs) != Send {
 		t.Error("a packet id is not free after its acknowledgement")
 	}
 }
@@ -170,19 +169,20 @@ func TestPacketIDs(t *testing.T) {
 // TestMissing: the log may have lost a message that an earlier connection has sent.
 func TestMissing(t *testing.T) {
 	s := &Cursor{Floor: 2, Flights: []Flight{{Seq: 3}, {Seq: 5}, {Seq: 7, State: Received}, {Seq: 8}}}
-	s.Connect(10)
-	if got := s.Offer(5, 1); got != Resend {
+	s.Connect(10, func(uint16) {})
+	if got := s.Offer(5); got != Resend {
 		t.Errorf("message 5 is offered with %d", got)
 	}
-	if s.DropMissing(100); s.Floor != 4 || len(s.Flights) != 3 {
+	if s.dropMissing(100); s.Floor != 4 || len(s.Flights) != 3 {
 		t.Errorf("the session is at %d with %v", s.Floor, s.Flights)
 	}
 	r := &Cursor{Flights: []Flight{{Seq: 1}, {Seq: 2, State: Done}, {Seq: 3}}}
-	r.ConnectRetained(10)
-	if r.Offer(2, 1) != Ignore || r.Offer(3, 1) != Resend {
+	r.retained = true
+	r.Connect(10, nil)
+	if r.Offer(2) != Ignore || r.Offer(3) != Resend {
 		t.Error("a message is sent again that was acknowledged behind a missing one")
 	}
-	if !s.Acknowledge(ID(5)) || !s.Acknowledge(ID(7)) || len(s.Flights) != 0 || s.Open() != 0 {
+	if !s.Acknowledge(s.PacketID(5), Done) || !s.Acknowledge(s.PacketID(7), Done) || len(s.Flights) != 0 || s.Open() != 0 {
 		t.Errorf("at the end the session is at %d with %v", s.Floor, s.Flights)
 	}
 }

@@ -1,13 +1,14 @@
-// Package mqttsession decides which messages an MQTT client still has to get with QoS 1 and 2.
+// Package mqttsession makes the decisions for one MQTT session. It has no lock, clock, goroutine or I/O; peer/mqtt
+// reports events to it and carries out the results.
 //
-// Owns: packet ids, the window of messages that the client has not acknowledged, the two halves of QoS 2, and the record
-// that a persistent session is kept in. Does not own: what the packets look like (proto/mqttwire), which messages match the
-// client's filters, where messages and records are stored (peer/mqtt).
+// All QoS 1 and 2 messages of an account are in one stream, the log. A session consists of a position in the log and
+// the unfinished messages after it (Cursor), however many messages are waiting.
 //
-// All messages with QoS 1 and 2 of an account stand in one log. A session is a place in it and what is open behind that place,
-// however many messages wait.
+// Owns: what is sent to the client (Backlog, Retained, Shared), what is owed to it as a publisher (AckQueue,
+// Unreleased), and how and when its session is stored (Record, Saves). Does not own: the packet format
+// (proto/mqttwire), filter matching, and where messages and records are stored (peer/mqtt).
 //
-// Invariants: a message has the same packet id in every connection of the session, so that the client recognises what it
-// has got with QoS 2. What the client has finished is never sent again; after a crash that holds for QoS 2 as soon as the
-// record says that the client has the message, which comes before PUBREL.
+// Invariants: a message keeps its packet ID in every connection of the session, so the client recognises a QoS 2
+// message that it already has. A finished message is never sent again. After a crash, that holds for QoS 2 once the
+// record shows that the client has the message, which is before PUBREL is sent.
 package mqttsession

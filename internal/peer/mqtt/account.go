@@ -3,11 +3,9 @@ package mqtt
 import (
 	"bytes"
 	"context"
-	"encoding/json"
-	"errors"
-	"fmt"
 	"log/slog"
 	"math/rand/v2"
+	"slices"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -18,33 +16,32 @@ import (
 	"dunlin/internal/core/account"
 	"dunlin/internal/core/sublist"
 	"dunlin/internal/engine/local"
-	"dunlin/internal/proto/jsapi"
+	"dunlin/internal/proto/sysapi"
 	"dunlin/internal/proto/wire"
 )
 
-// Service are those of all accounts.
+// Service holds the MQTT state of all accounts on a server.
 type Service struct {
 	group   *task.Group
 	log     *slog.Logger
-	server  string // a token that no other server has
+	server  string
 	options Options
 
 	mu       sync.Mutex
 	accounts map[string]*accountState
 }
 
-// Options of the hubs.
+// Options configures a Service.
 type Options struct {
-	Replicas int // of the streams; 0 = 3 in a cluster, if there are so many servers
-	Version  string
-	Start    time.Time // of the server
-	// SessionExpiry is how long a persistent session of MQTT 3.1.1 is kept without its client; 0 = for ever.
-	SessionExpiry time.Duration
-	// Last is the sequence of the newest message of a stream, 0 if there has been none; ok is false if other servers must be asked.
+	Replicas      int           // of the streams; 0 means 3 in a cluster that has enough servers
+	Version       string        // of the server
+	Start         time.Time     // when the server started
+	SessionExpiry time.Duration // how long an offline MQTT 3.1.1 session is kept; 0 means for ever
+	// Last returns a stream's newest sequence, or 0 if it never had a message. ok is false if only another server knows.
 	Last func(account, stream string) (seq uint64, ok bool)
 }
 
-// expirySeconds is SessionExpiry as MQTT 5 has it.
+// expirySeconds returns SessionExpiry as an MQTT 5 session expiry.
 func (o *Options) expirySeconds() uint32 {
 	if o.SessionExpiry <= 0 {
 		return neverExpires
@@ -52,205 +49,155 @@ func (o *Options) expirySeconds() uint32 {
 	return uint32(min(max(o.SessionExpiry/time.Second, 1), neverExpires-1))
 }
 
-// NewService makes the hubs of a server, which is a token that no other server has.
+// NewService returns the service for a server. server is a subject token that is unique to it.
 func NewService(group *task.Group, log *slog.Logger, server string, o Options) *Service {
 	return &Service{group: group, log: log, server: server, options: o, accounts: make(map[string]*accountState)}
 }
 
-// AddAccount is the hub of acc.
+// AddAccount starts serving acc, unless it is served already, and returns its state.
 func (sv *Service) AddAccount(acc *account.Account) *accountState {
 	sv.mu.Lock()
 	defer sv.mu.Unlock()
-	acct := sv.accounts[acc.Name]
-	if acct == nil || acct.account != acc {
-		acct = newAccountState(sv, acc)
-		sv.accounts[acc.Name] = acct
+	a := sv.accounts[acc.Name]
+	if a == nil || a.account != acc {
+		a = newAccountState(sv, acc)
+		sv.accounts[acc.Name] = a
 	}
-	return acct
+	return a
 }
 
-// accountState connects the MQTT clients of one account with its streams: all their questions go out with a reply subject of the hub,
-// which hands the answers to them.
+// Close closes all connections and waits until their sessions are stored.
+func (sv *Service) Close() {
+	sv.mu.Lock()
+	defer sv.mu.Unlock()
+	ctx, cancel := context.WithTimeout(context.Background(), requestTimeout) // the server's context is done already
+	defer cancel()
+	for _, a := range sv.accounts {
+		list := slices.Collect(a.conns.All)
+		for _, c := range list {
+			c.client.Close(sysapi.ServerShutdown)
+		}
+		for _, c := range list {
+			_ = wait(ctx, c.session.claim.done) // the shutdown continues after a timeout
+		}
+	}
+}
+
+// accountState connects an account's MQTT clients with its streams. All their requests have a reply subject of the
+// accountState, which routes the responses back to them.
 type accountState struct {
 	service *Service
 	account *account.Account
 	client  *local.Client
-	reader  *local.Client // asks streams; what it asks does not wait until what client publishes is stored
+	reader  *local.Client // for reads, so that they do not wait until the publishes of client are stored
 	prefix  string        // of reply subjects
 
-	prepareMu      sync.Mutex
-	prepared       atomic.Bool // the streams are there
-	sharedStore    atomic.Bool // other servers store sessions, too
-	logEnd         atomic.Uint64
-	retainedStores storeBarrier
+	prepareMu   sync.Mutex
+	prepared    atomic.Bool // the streams exist
+	sharedStore atomic.Bool // other servers store sessions too
 
 	lastMessage, lastRetained lastSeqQuery
+	retainedStores            storeBarrier
 	groupAcks                 groupAcks
-	wills                     delayedWills // under mu
+	cleaner                   cleaner
 
-	mu            sync.Mutex // guards what follows; devices can be read without it
+	mu            sync.Mutex // guards the rest; conns may be read without it
 	conns         rcu.Index[conn, *conn]
-	online        map[string]*conn // connected ones, by key
-	offline       map[string]*offlineSession
-	unstored      map[string]*finalRecord // by key
+	online        map[string]*conn           // by session key
+	offline       map[string]*offlineSession // by session key
+	unstored      map[string]*finalRecord    // by session key
+	wills         delayedWills
 	requests      map[uint64]*pendingRequest
-	lastRequestID uint64 // requests so far
-	remoteFloors  map[string]remoteFloor
-	closedCounts  Counts        // of connections that have ended
-	elected       chan struct{} // has an entry when the log of messages has a new leader
+	lastRequestID uint64
+	closedCounts  Counts // the totals of closed connections
 }
 
 func newAccountState(sv *Service, acc *account.Account) *accountState {
 	a := &accountState{
-		service: sv, account: acc, client: local.New(acc, sv.group, "", rand.Uint64()), reader: local.New(acc, sv.group, "", rand.Uint64()), prefix: responsePrefix + sv.server + ".",
-		online: make(map[string]*conn), offline: make(map[string]*offlineSession), unstored: make(map[string]*finalRecord), requests: make(map[uint64]*pendingRequest),
-		remoteFloors: make(map[string]remoteFloor), elected: make(chan struct{}, 1),
+		service: sv, account: acc, prefix: responsePrefix + sv.server + ".",
+		client: local.New(acc, sv.group, "", rand.Uint64()), reader: local.New(acc, sv.group, "", rand.Uint64()),
+		online: map[string]*conn{}, offline: map[string]*offlineSession{}, unstored: map[string]*finalRecord{},
+		wills: delayedWills{}, requests: map[uint64]*pendingRequest{},
 	}
-	acc.Subscribe(sublist.NewSub(a, []byte(a.prefix+">"), nil, nil))
-	acc.Tell(false)
-	a.watchServers()
+	a.groupAcks = groupAcks{acct: a, open: map[uint64]groupAck{}}
+	a.cleaner = cleaner{acct: a, floors: map[string]timedFloor{}, elected: make(chan struct{}, 1)}
+	a.subscribe(a, a.prefix+">")
+	a.client.NoEcho = true
+	a.client.Subscribe(sessionPrefix+"*", "", a.handleRemoteRecord)
+	if a.clustered() {
+		a.cleaner.watchCluster()
+	}
 	a.serveAdmin()
 	return a
 }
 
-// Kinds of answers; each is a token of the reply subject.
+// clustered reports whether the account's clients can be connected to other servers.
+func (a *accountState) clustered() bool { return a.account.Servers != nil }
+
+// subscribe subscribes sink to subj and announces the interest to other servers.
+func (a *accountState) subscribe(sink sublist.Sink, subj string) *sublist.Sub {
+	s := sublist.NewSub(sink, []byte(subj), nil, nil)
+	a.account.Subscribe(s)
+	a.account.Tell(false)
+	return s
+}
+
+// unsubscribe undoes subscribe. s may be nil.
+func (a *accountState) unsubscribe(s *sublist.Sub) {
+	if s != nil {
+		a.account.Unsubscribe(s)
+		a.account.Tell(false)
+	}
+}
+
+// Kinds of responses. The kind and a number are tokens of the reply subject.
 const (
-	kindRequest        = 'q'
-	kindQoS1Stored     = 'a' // a message with QoS 1 is stored
-	kindQoS2Held       = 'p' // the first half of QoS 2 is stored
-	kindQoS2Stored     = 'c' // a message with QoS 2 is stored
-	kindLog            = 'f' // a message of the log, or the end of those asked for
-	kindScan           = 'r' // a retained message for a subscription with QoS 0, or the end
-	kindReplay         = 'w' // a retained message for one with more, or the end
-	kindRetainedStored = 'k' // a retained message is stored: its number among those, and in the last 16 bits its packet id
-	kindRefetch        = 'o' // a message of a group that the session must finish
-	kindSessionSaved   = 's' // the record of the session is stored
-	kindGroupAck       = 'd' // the consumer of a group knows that a session has a message
+	kindRequest        = 'q' // the response to a request of the accountState itself
+	kindQoS1Stored     = 'a' // a QoS 1 message is in the log
+	kindQoS2Held       = 'p' // an unreleased QoS 2 message is in the stream of sessions
+	kindQoS2Stored     = 'c' // a released QoS 2 message is in the log
+	kindRetainedStored = 'k' // a retained message is stored; the number is storeBarrier's << 16 | the packet ID
+	kindLog            = 'f' // a message of the log, or the end of a batch
+	kindScan           = 'r' // a retained message for a scan, or the end of a batch
+	kindReplay         = 'w' // a retained message for a replay, or the end of a batch
+	kindRefetch        = 'o' // a group's message that the session must finish
+	kindSessionSaved   = 's' // the session's record is stored
+	kindGroupAck       = 'd' // a group's consumer confirms an acknowledgement
 )
 
-// appendReply is the subject for the answer to a question of the device with the id cid, about the number n.
+// appendReply appends the reply subject for a request of connection cid.
 func (a *accountState) appendReply(dst []byte, cid uint64, kind byte, n uint64) []byte {
 	dst = strconv.AppendUint(append(dst, a.prefix...), cid, 10)
 	return strconv.AppendUint(append(dst, '.', kind, '.'), n, 10)
 }
 
-// Deliver implements sublist.Sink.
+// Deliver implements sublist.Sink. It routes responses by their subject.
 func (a *accountState) Deliver(run []wire.Msg, _ *sublist.Sub, b *sublist.Batch) (taken int) {
 	for i := range run {
 		m := &run[i]
-		to, _ := bytes.CutPrefix(m.Subject, []byte(a.prefix))
-		cid, rest, _ := bytes.Cut(to, []byte("."))
+		cid, rest, _ := bytes.Cut(bytes.TrimPrefix(m.Subject, []byte(a.prefix)), []byte("."))
 		if len(rest) < 3 {
 			continue
 		}
 		kind, n := rest[0], leadingNumber(rest[2:])
-		if kind == kindRetainedStored {
-			a.retainedStores.markStored(n >> 16)
-			n &= 0xffff
-		}
-		switch {
-		case kind == kindRequest:
+		switch kind {
+		case kindRequest:
 			a.completeRequest(n, m)
-			taken++
-			continue
-		case kind == kindGroupAck:
+		case kindGroupAck:
 			if !isStatus(m.Body[:m.Header]) {
-				a.groupAcks.confirm(n)
+				a.groupAcks.confirmAck(n)
 			}
-			taken++
-			continue
-		}
-		if c := a.conns.Find(uint32(sublist.Hash(cid)), cid); c != nil {
+		case kindRetainedStored:
+			a.retainedStores.markStored(n >> 16)
+			fallthrough
+		default:
+			c := a.conns.Find(uint32(sublist.Hash(cid)), cid)
+			if c == nil {
+				continue
+			}
 			c.handleResponse(kind, n, m, b)
-			taken++
 		}
+		taken++
 	}
 	return taken
-}
-
-// storeFailed reports whether a stream's response to a publish is a refusal. A bare status, which has no body, counts as one.
-func storeFailed(ack []byte) bool { return len(ack) == 0 || bytes.HasPrefix(ack, []byte(`{"error"`)) }
-
-// prepareStreams makes sure that the streams are there. The first client of the account waits for that.
-func (a *accountState) prepareStreams(ctx context.Context) error {
-	if a.prepared.Load() {
-		return nil
-	}
-	a.prepareMu.Lock()
-	defer a.prepareMu.Unlock()
-	if a.prepared.Load() {
-		return nil
-	}
-	replicas := a.service.options.Replicas
-	if replicas == 0 && a.clustered() {
-		replicas = 3
-	}
-	for _, c := range streamConfigs(replicas) {
-		err := a.createStream(ctx, &c)
-		if a.service.options.Replicas == 0 && c.Replicas > 1 && errors.As(err, new(*jsapi.Error)) {
-			c.Replicas = 1 // there are not so many servers
-			err = a.createStream(ctx, &c)
-		}
-		if err != nil {
-			return err
-		}
-	}
-	if err := a.loadSessions(ctx); err != nil {
-		return err
-	}
-	a.prepared.Store(true)
-	a.service.group.Go("mqtt-cleaner", a.runCleaner)
-	return nil
-}
-
-// createTries is how often a stream is asked for that nobody answers for.
-const createTries = 3
-
-// createStream makes a stream. One that somebody has changed stays as it is.
-func (a *accountState) createStream(ctx context.Context, c *jsapi.StreamConfig) error {
-	body, err := json.Marshal(c)
-	if err != nil {
-		return err
-	}
-	var resp response
-	for range createTries { // a cluster may have no leader yet
-		if resp, err = a.request(ctx, "$JS.API.STREAM.CREATE."+c.Name, nil, body); !errors.Is(err, context.DeadlineExceeded) {
-			break
-		}
-	}
-	if err != nil {
-		return err
-	}
-	var got struct {
-		Error *jsapi.Error `json:"error"`
-	}
-	if err := json.Unmarshal(resp.body, &got); err != nil {
-		return fmt.Errorf("stream %s: %w", c.Name, err)
-	}
-	switch {
-	case got.Error == nil:
-		return nil
-	case errors.Is(got.Error, jsapi.ErrNotEnabledForAccount), errors.Is(got.Error, jsapi.ErrNotEnabled):
-		return errNoStreams
-	case errors.Is(got.Error, jsapi.ErrStreamNameExist):
-		return a.checkStream(ctx, c)
-	}
-	return fmt.Errorf("stream %s: %w", c.Name, got.Error)
-}
-
-// checkStream refuses a stream that lacks what clients need of it: one of nats-server.
-func (a *accountState) checkStream(ctx context.Context, want *jsapi.StreamConfig) error {
-	resp, err := a.request(ctx, "$JS.API.STREAM.INFO."+want.Name, nil, nil)
-	if err != nil {
-		return err
-	}
-	var got struct{ Config jsapi.StreamConfig }
-	if err := json.Unmarshal(resp.body, &got); err != nil {
-		return fmt.Errorf("stream %s: %w", want.Name, err)
-	}
-	c := &got.Config
-	if !c.AllowDirect || want.Republish != nil && c.Republish == nil || want.MaxMsgsPer != c.MaxMsgsPer {
-		return fmt.Errorf("the stream %s is not one of Dunlin; remove it, and it is created anew", want.Name)
-	}
-	return nil
 }

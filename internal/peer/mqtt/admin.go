@@ -8,30 +8,25 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"dunlin/internal/core/mqttsession"
 	"dunlin/internal/engine/local"
 	"dunlin/internal/proto/sysapi"
 )
 
-// serviceGroup has one server answer each request.
+// serviceGroup is a queue group, so that one server answers each request.
 const serviceGroup = "mqtt"
 
-// serveAdmin answers those who look after sessions. Its client is one of its own, whose goroutine may wait for streams.
+// serveAdmin answers requests to list and remove sessions. It has its own client, because it waits for streams.
 func (a *accountState) serveAdmin() {
 	c := local.New(a.account, a.service.group, "", rand.Uint64())
-	c.Subscribe(sysapi.MQTTSessionsSubject, serviceGroup, func(m *local.Msg) { respond(m, a.handleList(m.Payload)) })
-	c.Subscribe(sysapi.MQTTRemoveSubject, serviceGroup, func(m *local.Msg) { respond(m, a.handleRemove(m.Payload)) })
-}
-
-func respond(m *local.Msg, answer any) {
-	if body, err := json.Marshal(answer); err == nil {
-		m.Respond(nil, body)
-	}
+	c.Subscribe(sysapi.MQTTSessionsSubject, serviceGroup, func(m *local.Msg) { m.Respond(nil, encodeJSON(a.handleList(m.Payload))) })
+	c.Subscribe(sysapi.MQTTRemoveSubject, serviceGroup, func(m *local.Msg) { m.Respond(nil, encodeJSON(a.handleRemove(m.Payload))) })
 }
 
 const (
-	listBatch      = 500       // sessions in one answer
-	listBytesMax   = 256 << 10 // of their records
-	listFiltersMax = 100       // subscriptions of one session
+	listBatch      = 500       // sessions in one response
+	listBytesMax   = 256 << 10 // bytes of records in one response
+	listFiltersMax = 100       // subscriptions listed for one session
 )
 
 func (a *accountState) handleList(request []byte) *sysapi.MQTTSessions {
@@ -51,15 +46,16 @@ func (a *accountState) handleList(request []byte) *sysapi.MQTTSessions {
 	}
 	for _, resp := range list {
 		out.Next = seqOf(resp.header) + 1
-		if r, err := parseRecord(resp.body); err == nil && r != nil {
+		if r, err := mqttsession.ParseRecord(resp.body); err == nil && r != nil {
 			out.Sessions = append(out.Sessions, a.describeSession(r))
 		}
 	}
 	return out
 }
 
-func (a *accountState) describeSession(r *record) sysapi.MQTTSession {
-	s := sysapi.MQTTSession{Client: r.Client, User: r.User, Connected: a.isConnected(sessionKey(r.User, r.Client)), Filters: []sysapi.MQTTFilter{}}
+func (a *accountState) describeSession(r *mqttsession.Record) sysapi.MQTTSession {
+	s := sysapi.MQTTSession{Client: r.Client, User: r.User, Filters: []sysapi.MQTTFilter{}}
+	s.Connected = a.isConnected(mqttsession.Key(r.User, r.Client))
 	if !s.Connected && r.Away {
 		left := time.Unix(r.Left, 0).UTC()
 		s.Left = &left
@@ -74,12 +70,12 @@ func (a *accountState) describeSession(r *record) sysapi.MQTTSession {
 	return s
 }
 
-// isConnected reports whether the client of a session is connected, to this server or another one.
+// isConnected reports whether a session's client is connected to any server.
 func (a *accountState) isConnected(key string) bool {
 	a.mu.Lock()
 	here := a.online[key] != nil
 	a.mu.Unlock()
-	return here || a.clustered() && a.client.Wanted(takeoverPrefix+key)
+	return here || a.connectedElsewhere(key)
 }
 
 func (a *accountState) handleRemove(request []byte) *sysapi.MQTTRemoved {
@@ -87,7 +83,7 @@ func (a *accountState) handleRemove(request []byte) *sysapi.MQTTRemoved {
 	if err := json.Unmarshal(request, &q); err != nil {
 		return &sysapi.MQTTRemoved{Error: "the request is not JSON: " + err.Error()}
 	}
-	if err := a.removeSession(a.service.group.Context(), sessionKey(q.User, q.Client)); err != nil {
+	if err := a.removeSession(a.service.group.Context(), mqttsession.Key(q.User, q.Client)); err != nil {
 		return &sysapi.MQTTRemoved{Error: fmt.Sprintf("the session of client %q was not removed: %v", q.Client, err)}
 	}
 	a.service.log.Info(fmt.Sprintf("MQTT client %q: its session was removed on request", q.Client))
@@ -96,7 +92,7 @@ func (a *accountState) handleRemove(request []byte) *sysapi.MQTTRemoved {
 
 var errNoSession = errors.New("there is no persistent session of that client and user")
 
-// removeSession ends a session, and the connection of its client.
+// removeSession deletes a session and closes its connection.
 func (a *accountState) removeSession(ctx context.Context, key string) error {
 	if err := a.prepareStreams(ctx); err != nil {
 		return err
@@ -104,7 +100,7 @@ func (a *accountState) removeSession(ctx context.Context, key string) error {
 	a.mu.Lock()
 	c := a.online[key]
 	a.mu.Unlock()
-	resp, err := a.request(ctx, lastGetSubject(SessionsStream, sessionPrefix+key), nil, nil)
+	resp, err := a.request(ctx, lastInSessions+sessionPrefix+key, nil)
 	if err == nil && (isStatus(resp.header) || len(resp.body) == 0) {
 		err = errNoSession
 	}
@@ -112,11 +108,13 @@ func (a *accountState) removeSession(ctx context.Context, key string) error {
 		return err
 	}
 	if c != nil {
-		err = c.remove(ctx)
-	} else {
-		err = a.evictRemote(ctx, key)
-	}
-	if err != nil {
+		c.queue.Lock()
+		c.session.removed = true // so that the connection does not store it
+		c.queue.Unlock()
+		if err := c.session.claim.evict(ctx, sysapi.Kicked); err != nil {
+			return fmt.Errorf("its connection does not end: %w", err)
+		}
+	} else if err := a.evictRemote(ctx, key); err != nil {
 		return err
 	}
 	err = a.storeFinal(key, &finalRecord{header: ttlHeader(1)})
@@ -125,21 +123,4 @@ func (a *accountState) removeSession(ctx context.Context, key string) error {
 		return fmt.Errorf("the server keeps trying: %w", err)
 	}
 	return nil
-}
-
-// remove closes the connection, whose session is not to be stored.
-func (c *conn) remove(ctx context.Context) error {
-	q := c.client.Queue()
-	q.Lock()
-	c.removed = true
-	q.Unlock()
-	c.client.Close(sysapi.Kicked)
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
-	select {
-	case <-c.detached:
-		return nil
-	case <-ctx.Done():
-		return fmt.Errorf("its connection does not end: %w", ctx.Err())
-	}
 }

@@ -5,9 +5,7 @@ import (
 	"fmt"
 	"net"
 	"sync/atomic"
-	"time"
 
-	"dunlin/internal/base/bufpool"
 	"dunlin/internal/base/task"
 	"dunlin/internal/core/mqttsession"
 	"dunlin/internal/core/sublist"
@@ -15,113 +13,94 @@ import (
 	peerconn "dunlin/internal/peer/conn"
 	"dunlin/internal/proto/mqttwire"
 	"dunlin/internal/proto/sysapi"
+	"dunlin/internal/proto/wire"
 )
 
-// conn is one connection.
-type conn struct {
-	client *client.Client
-	host   Host
-	// state is the version of the protocol, whether the CONNACK is out, and the reason code for what the client
-	// is being sent away for, if the reason of the connection does not say that. 0: nobody is to be answered.
-	state atomic.Uint32
-
-	// The reader's.
-	version    byte
-	payloadMax int // that the client may publish
-	id         string
-	user       string
-	will       *mqttwire.Message
-	persistent bool // the session outlives the connection
-	resuming   bool // its subscriptions are being restored
-	expiry     uint32
-	acct       *accountState // nil: the account has no streams, and there is only QoS 0
-	key        string
-	cid        string
-	detached   chan struct{} // closed when the session can go on in another connection
-	answers    *sublist.Sub  // to its requests with correlation data
-	claimed    *sublist.Sub  // by which other servers take the session over
-	takers     []string      // who has; under the hub's lock
-	released   bool          // they are answered at once; as well
-	window     int           // messages that the client takes unacknowledged
-	aliases    map[uint16][]byte
-	scratch    []byte         // messages of the batch
-	subj       []byte         // of the last one, in scratch
-	subjTopic  []byte         // its topic
-	filters    map[string]int // indexes in subs, by filter
-	received   [3]uint32      // messages of the batch, by QoS
-	acked      bool           // the client has acknowledged one in this batch
-	free       []int          // those without a subscription
-	granted    []byte
-
-	// Under the queue's lock.
-	subs        []*subscription // nil where one has ended
-	stored      int             // those with more than QoS 0
-	packetMax   int
-	aliasMax    int               // topics that the client takes a number for
-	told        map[string]uint16 // those numbers
-	correlation []byte            // of the answer that is being written
-	props       []byte
-	counts      Counts
-	topic       []byte    // of the message that is being written
-	passes      []*replay // retained messages for new subscriptions; the first one is under way
-	passCount   uint64
-	// flow is what the client still has to get of the log. Where it is behind, messages wait there; reading says that some have
-	// been asked for, waits that one of them had to wait, and with it all after it, blocked that only an acknowledgement makes room.
-	flow                     mqttsession.Cursor
-	behind, reading, blocked bool
-	waits                    bool
-	meanwhile                uint64 // the newest message that came by itself while others were read
-	saving, changed, lost    bool
-	recorded                 bool   // the stream has a record of the session
-	removed                  bool   // the session is to be ended
-	savedNow, savedLater     []byte // for the client, when the session is stored
-	owed                     []pendingAck
-	answered, answeredThen   uint64 // acknowledgements so far, and when tick came last
-	saves, savedThen         uint64 // the same of the stored session
-	ticks                    int    // without one, while some were owed
-	readAt                   uint64 // where the session was then
-	half                     map[uint16]*heldMessage
-	taken                    map[uint16]*delivery // messages of groups, by packet id
-	sharedID                 uint16
-	acks                     []string // for consumers of groups, when the session is stored
-	heldBytes                int
+// Host is what an MQTT client needs from its server.
+type Host interface {
+	client.Host
+	Service() *Service
+	// Elsewhere returns another server's address in lame duck mode, and "" otherwise. Any goroutine may call it.
+	Elsewhere() string
 }
 
-// Parts of state.
+// conn is one MQTT connection. It passes packets, responses from streams and ticks on to its parts.
+type conn struct {
+	client *client.Client
+	queue  *peerconn.Conn
+	host   Host
+	// state tells any goroutine what may be written: the protocol version, connackSent, and a reason code that
+	// overrides the close reason. It is 0 if nothing may be written.
+	state atomic.Uint32
+	acked bool // the client has acknowledged a message in this batch; only the reader uses it
+
+	// Set by CONNECT.
+	version  byte
+	id, user string
+	will     *mqttwire.Message
+	window   int           // how many unacknowledged messages the client accepts
+	acct     *accountState // nil if the account has no streams, which leaves only QoS 0
+	cid      string        // the connection's number
+
+	session session
+	// Messages from the client.
+	publisher publisher
+	acker     acker
+	qos2      qos2Receiver
+	// Messages to the client.
+	subs     subscriptions
+	log      logReader
+	retained retainedReader
+	groups   sharedGroups
+	writer   writer
+}
+
+// Parts of conn.state. The lowest byte is the version.
 const (
 	connackSent  = 1 << 8
 	refusalShift = 16
 )
 
-// setRefusal notes the reason code of the last words.
-func (c *conn) setRefusal(code byte) { c.state.Or(uint32(code) << refusalShift) }
-
 const (
-	// connectMax bounds a CONNECT: nobody has logged in yet.
-	connectMax = 128 << 10
-	// publishOverheadMax is what a PUBLISH may have beside its payload.
-	publishOverheadMax = 128 << 10
-	// aliasMax is how many topic aliases a client may use.
-	aliasMax = 64
+	connectMax         = 128 << 10 // bytes of a CONNECT, which arrives before the login
+	publishOverheadMax = 128 << 10 // bytes of a PUBLISH apart from its payload
 )
 
-// New makes a client of nc that speaks MQTT.
+var (
+	errUnexpected = &mqttwire.Error{Code: mqttwire.CodeProtocolError, Text: "a client may not send this packet now"}
+	errExpiry     = &mqttwire.Error{Code: mqttwire.CodeProtocolError, Text: "a session that ends with the connection cannot be kept any more"}
+)
+
+// New returns a client that speaks MQTT on nc.
 func New(nc net.Conn, id uint64, typ client.Type, host Host, group *task.Group, limits *atomic.Pointer[peerconn.Limits]) *client.Client {
-	c := client.New(nc, id, typ, host, group, limits)
-	c.Speak(&conn{client: c, host: host})
+	cl := client.New(nc, id, typ, host, group, limits)
+	cl.Speak(newConn(cl, host))
+	return cl
+}
+
+func newConn(cl *client.Client, host Host) *conn {
+	c := &conn{client: cl, queue: cl.Queue(), host: host}
+	c.session.conn, c.publisher.conn, c.acker.conn, c.qos2.conn = c, c, c, c
+	c.subs.conn, c.log.conn, c.retained.conn, c.groups.conn, c.writer.conn = c, c, c, c, c
 	return c
 }
+
+// IndexHash is the hash of IndexKey.
+func (c *conn) IndexHash() uint32 { return uint32(sublist.Hash([]byte(c.cid))) }
+
+// IndexKey returns the connection's number, by which accountState finds it.
+func (c *conn) IndexKey() string { return c.cid }
 
 // Consume implements client.Protocol.
 func (c *conn) Consume(buf []byte) (used, need int) {
 	if c.version != 0 {
-		c.payloadMax = c.client.MaxPayload()
+		c.publisher.payloadMax = c.client.MaxPayload()
 	}
 	for used < len(buf) && !c.client.Stopped() {
 		rest := buf[used:]
 		limit := connectMax
 		if c.version != 0 {
-			limit = c.payloadMax + publishOverheadMax
+			limit = c.publisher.payloadMax + publishOverheadMax
 		} else if rest[0] != byte(mqttwire.Connect)<<4 {
 			c.fail(mqttwire.ErrNotMQTT)
 			break
@@ -143,21 +122,21 @@ func (c *conn) Consume(buf []byte) (used, need int) {
 	return used, 0
 }
 
-// handlePacket carries out one packet. An error ends the connection.
+// handlePacket handles one packet. An error closes the connection.
 func (c *conn) handlePacket(p mqttwire.Packet) error {
 	if c.client.Config().Trace {
 		c.client.LogTrace(fmt.Sprintf("<<- [%s %d bytes]", p.Type, len(p.Body)))
 	}
 	if c.version == 0 {
-		return c.connect(p)
+		return c.handleConnect(p)
 	}
 	switch p.Type {
 	case mqttwire.Publish:
-		return c.publish(p)
+		return c.publisher.handlePublish(p)
 	case mqttwire.Subscribe:
-		return c.subscribe(p)
+		return c.subs.handleSubscribe(p)
 	case mqttwire.Unsubscribe:
-		return c.unsubscribe(p)
+		return c.subs.handleUnsubscribe(p)
 	case mqttwire.Pingreq:
 		if p.Flags != 0 || len(p.Body) > 0 {
 			return errUnexpected
@@ -166,25 +145,214 @@ func (c *conn) handlePacket(p mqttwire.Packet) error {
 		c.client.Reply(mqttwire.Pong)
 		return nil
 	case mqttwire.Disconnect:
-		return c.disconnect(p)
+		return c.handleDisconnect(p)
 	case mqttwire.Puback, mqttwire.Pubrec, mqttwire.Pubrel, mqttwire.Pubcomp:
 		return c.handleAck(p)
 	}
 	return errUnexpected
 }
 
-var (
-	errUnexpected = &mqttwire.Error{Code: mqttwire.CodeProtocolError, Text: "a client may not send this packet now"}
-	errExpiry     = &mqttwire.Error{Code: mqttwire.CodeProtocolError, Text: "a session that ends with the connection cannot be kept any more"}
-)
+// handleAck handles PUBREL, and the client's acknowledgements of messages that it has received.
+func (c *conn) handleAck(p mqttwire.Packet) error {
+	id, code, err := mqttwire.ParseAck(p, c.version)
+	if err != nil {
+		return err
+	}
+	if p.Type == mqttwire.Pubrel {
+		return c.qos2.handlePubrel(id)
+	}
+	to, known := mqttsession.Done, false
+	if p.Type == mqttwire.Pubrec && code < mqttwire.CodeUnspecified {
+		to = mqttsession.Received
+	}
+	c.queue.Lock()
+	switch {
+	case id <= mqttsession.LogIDs:
+		known = c.log.Acknowledge(id, to)
+	case id <= mqttsession.LogIDs+mqttsession.RetainedIDs:
+		known = c.retained.handleAck(id, to)
+	default:
+		known = c.groups.handleAck(id, to)
+	}
+	c.session.Changed, c.log.Blocked, c.acked = true, false, true
+	c.queue.Unlock()
+	if to == mqttsession.Received && known { // store first, or a crash would send the message again
+		c.session.saveThenSend(mqttwire.AppendAck(nil, mqttwire.Pubrel, id, mqttwire.CodeSuccess, c.version))
+	} else if to == mqttsession.Received {
+		c.client.Reply(mqttwire.AppendAck(nil, mqttwire.Pubrel, id, mqttwire.CodeIDNotFound, c.version))
+	}
+	return nil
+}
 
-// fail ends the connection for a mistake of the client.
+func (c *conn) handleDisconnect(p mqttwire.Packet) error {
+	code, expiry, err := mqttwire.ParseDisconnect(p, c.version)
+	if err != nil {
+		return err
+	}
+	if expiry != nil {
+		if !c.session.persistent && *expiry > 0 {
+			return errExpiry
+		}
+		c.queue.Lock()
+		c.session.expiry, c.session.persistent = *expiry, *expiry > 0
+		c.queue.Unlock()
+	}
+	if code != mqttwire.CodeDisconnectWithWill {
+		c.will = nil
+	}
+	// Leave first, so that a message that arrives now stays in the session instead of counting as undeliverable.
+	c.client.Leave()
+	c.state.Store(0)
+	return nil
+}
+
+// handleResponse handles a stream's response. kind and n come from the reply subject of the request.
+func (c *conn) handleResponse(kind byte, n uint64, m *wire.Msg, b *sublist.Batch) {
+	c.queue.Lock()
+	if c.queue.Closing() && kind != kindSessionSaved {
+		c.queue.Unlock()
+		return
+	}
+	over := false
+	switch kind {
+	case kindQoS1Stored, kindQoS2Held, kindQoS2Stored, kindRetainedStored:
+		over = c.acker.handleStored(kind, uint16(n), m.Body[m.Header:])
+	case kindLog:
+		over = c.log.handleRead(m)
+	case kindScan:
+		over = c.retained.handleScanRead(n, m)
+	case kindReplay:
+		over = c.retained.handleReplayRead(n, m)
+	case kindSessionSaved:
+		over = c.session.handleSaved(m.Body[m.Header:])
+	case kindRefetch:
+		over = c.groups.handleRefetch(uint16(n), m)
+	}
+	c.flushAfter(b)
+	lost := c.acker.lost
+	c.unlock(over)
+	if lost {
+		c.forceRepublish("a message could not be stored")
+	}
+}
+
+// tick repeats requests whose response was lost, stores a changed session, extends the groups' ack wait, and closes the
+// connection if the client is stuck waiting for an acknowledgement. newLeader means that the log's leader has changed.
+func (c *conn) tick(newLeader bool) {
+	c.queue.Lock()
+	if c.queue.Closing() { // session.end stores the final record
+		c.queue.Unlock()
+		return
+	}
+	stuck := c.acker.Tick(newLeader)
+	if c.session.Tick() {
+		c.session.beginSave()
+	}
+	if c.log.Tick(newLeader) {
+		c.log.readBatch()
+	}
+	c.retained.tick(newLeader)
+	if c.session.persistent && c.session.Changed && !c.session.Saving {
+		c.session.beginSave()
+	}
+	c.groups.tick()
+	c.queue.Unlock()
+	if stuck {
+		c.forceRepublish("the streams do not answer")
+	}
+}
+
+// EndBatch implements client.Protocol.
+func (c *conn) EndBatch() {
+	c.publisher.flushCounts()
+	if c.acked { // fill the room that the acknowledgements have made
+		c.acked = false
+		c.queue.Lock()
+		if !c.queue.Closing() {
+			c.log.readBatch()
+			c.retained.readReplay()
+		}
+		c.queue.Unlock()
+	}
+	c.Rest()
+}
+
+// Rest implements client.Protocol.
+func (c *conn) Rest() { c.publisher.releaseBuffers() }
+
+// Left implements client.Protocol.
+func (c *conn) Left(sysapi.CloseReason) {
+	if w := c.will; w != nil {
+		c.will = nil
+		if err := c.publishWill(w); err != nil {
+			c.logError("MQTT client %q: its will was not published: %v", err)
+		}
+	}
+	c.session.end()
+}
+
+// freeWindow returns what is left of the window after all unacknowledged messages. The caller holds the lock.
+func (c *conn) freeWindow() int {
+	free := c.window - c.log.Open() - len(c.groups.Deliveries)
+	if p := c.retained.Current(); p != nil {
+		free -= p.Open()
+	}
+	return free
+}
+
+// room returns how many messages may be requested for the client now. The caller holds the lock.
+func (c *conn) room() int {
+	return max(min(c.freeWindow(), mqttsession.SharedIDs-len(c.groups.Deliveries)), 0)
+}
+
+// firstNeeded returns the first sequence that the log must keep for the client, or 0 if it needs none.
+func (c *conn) firstNeeded() uint64 {
+	c.queue.Lock()
+	defer c.queue.Unlock()
+	if c.subs.logged == 0 {
+		return c.groups.FirstNeeded()
+	}
+	return mqttsession.Earliest(c.groups.FirstNeeded(), c.log.FirstNeeded())
+}
+
+// requestRead sends a direct get to a stream. The responses go to handleResponse.
+func (c *conn) requestRead(stream string, kind byte, n uint64, body []byte) {
+	c.acct.reader.Request(directGetPrefix+stream, string(c.acct.appendReply(nil, c.client.ID(), kind, n)), nil, body)
+}
+
+// flushAfter has the queue flushed when another connection's batch ends. The caller holds the lock.
+func (c *conn) flushAfter(b *sublist.Batch) {
+	if c.queue.Promise(b.Now) {
+		b.Touched = append(b.Touched, c.queue)
+	}
+}
+
+// unlock releases the lock, and then deals with a queue that is over its limit.
+func (c *conn) unlock(over bool) {
+	c.queue.Unlock()
+	if over {
+		c.queue.Overflow()
+	}
+}
+
+// logError logs an error. The first verb of format is for the client ID.
+func (c *conn) logError(format string, args ...any) {
+	c.client.LogError(fmt.Sprintf(format, append([]any{c.id}, args...)...))
+}
+
+// forceRepublish closes the connection, which makes the client publish its unacknowledged messages again.
+func (c *conn) forceRepublish(why string) {
+	c.logError("MQTT client %q is disconnected, so that it publishes again: %s", why)
+	c.client.Close(sysapi.InternalClient)
+}
+
+// fail closes the connection because of a mistake of the client.
 func (c *conn) fail(err error) {
 	reason := sysapi.ProtocolViolation
 	var e *mqttwire.Error
 	switch {
 	case errors.As(err, &e):
-		c.setRefusal(e.Code)
+		c.state.Or(uint32(e.Code) << refusalShift)
 		switch e.Code {
 		case mqttwire.CodePacketTooLarge:
 			reason = sysapi.MaxPayloadExceeded
@@ -197,82 +365,4 @@ func (c *conn) fail(err error) {
 		reason = sysapi.WrongPort
 	}
 	c.client.Fail(reason, fmt.Sprintf("MQTT client %q: %v", c.id, err))
-}
-
-// disconnect ends the connection because the client says so.
-func (c *conn) disconnect(p mqttwire.Packet) error {
-	code, expiry, err := mqttwire.ParseDisconnect(p, c.version)
-	if err != nil {
-		return err
-	}
-	if expiry != nil {
-		if !c.persistent && *expiry > 0 {
-			return errExpiry
-		}
-		q := c.client.Queue()
-		q.Lock()
-		c.expiry, c.persistent = *expiry, *expiry > 0
-		q.Unlock()
-	}
-	if code != mqttwire.CodeDisconnectWithWill {
-		c.will = nil
-	}
-	c.client.Leave() // first: what comes now must stay for the session, and not count as something that this client cannot get
-	c.state.Store(0)
-	return nil
-}
-
-// EndBatch implements client.Protocol.
-func (c *conn) EndBatch() {
-	c.countReceived()
-	c.goOnReading()
-	c.Rest()
-}
-
-// Rest implements client.Protocol.
-func (c *conn) Rest() {
-	bufpool.Put(c.scratch)
-	c.scratch, c.subj = nil, nil
-	if cap(c.subjTopic) > topicBufferMax {
-		c.subjTopic = nil
-	}
-}
-
-// scratchMin is room for as many small messages as are delivered together.
-const scratchMin = 16 << 10
-
-// makeRoom makes room in scratch for a message. Those before it are delivered if they have to go.
-func (c *conn) makeRoom(n int) {
-	if cap(c.scratch)-len(c.scratch) >= n {
-		return
-	}
-	c.client.Settle()
-	c.subj = nil
-	if c.scratch = c.scratch[:0]; cap(c.scratch) < n {
-		c.Rest()
-		c.scratch = bufpool.Get(max(n, scratchMin))
-	}
-}
-
-// Left implements client.Protocol: it publishes the will.
-func (c *conn) Left(sysapi.CloseReason) {
-	if w := c.will; w != nil {
-		c.will = nil
-		if err := c.publishWill(w); err != nil {
-			c.client.LogError(fmt.Sprintf("MQTT client %q: its will was not published: %v", c.id, err))
-		}
-	}
-	c.end()
-}
-
-// keepAlive closes the connection when the client has been silent for one and a half of its interval.
-func (c *conn) keepAlive(seconds uint16) {
-	if seconds == 0 {
-		c.client.Queue().StopTimer()
-		return
-	}
-	c.client.Watch(time.Duration(seconds)*time.Second*3/2, func() {
-		c.client.Stale()
-		c.client.Close(sysapi.StaleConnection)
-	})
 }

@@ -2,32 +2,33 @@ package mqtt
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/rand"
 	"errors"
 	"fmt"
 	"math"
+	"time"
 
 	"dunlin/internal/proto/mqttwire"
+	"dunlin/internal/proto/sysapi"
 	"dunlin/internal/proto/wire"
 )
 
 var (
-	errNoClientID = &mqttwire.Error{Code: mqttwire.CodeClientIDInvalid, Text: "a client without an id must ask for a clean session"}
-	errAuthMethod = &mqttwire.Error{Code: mqttwire.CodeBadAuthMethod, Text: "the server has no authentication method of MQTT 5; clients log in with user and password"}
-
-	// Where an account has no streams.
-	errPersistent = &mqttwire.Error{Code: mqttwire.CodeImplementation, Text: "the account has no streams to keep a session in; connect with a clean session, or enable jetstream"}
-	errQoS        = &mqttwire.Error{Code: mqttwire.CodeQoSNotSupported, Text: "the account has no streams, and takes messages with QoS 0 only; enable jetstream"}
-	errRetain     = &mqttwire.Error{Code: mqttwire.CodeRetainNotSupported, Text: "the account has no streams, and retains no messages; enable jetstream"}
-
+	errNoClientID  = &mqttwire.Error{Code: mqttwire.CodeClientIDInvalid, Text: "a client without an id must ask for a clean session"}
+	errAuthMethod  = &mqttwire.Error{Code: mqttwire.CodeBadAuthMethod, Text: "the server has no authentication method of MQTT 5; clients log in with user and password"}
+	errPersistent  = &mqttwire.Error{Code: mqttwire.CodeImplementation, Text: "the account has no streams to keep a session in; connect with a clean session, or enable jetstream"}
 	errUnavailable = &mqttwire.Error{Code: mqttwire.CodeServerUnavailable, Text: "the streams for MQTT cannot be used now"}
 )
 
-// windowMax is how many messages a client gets that it has not acknowledged, if it takes so many.
+// windowMax limits the unacknowledged messages to a client, whatever its receive maximum.
 const windowMax = 1024
 
-// connect handles the first packet.
-func (c *conn) connect(p mqttwire.Packet) error {
+// versions has the names of protocol versions for monitoring.
+var versions = map[byte]string{mqttwire.V311: "3.1.1", mqttwire.V5: "5"}
+
+// handleConnect handles the first packet.
+func (c *conn) handleConnect(p mqttwire.Packet) error {
 	var h mqttwire.Hello
 	err := h.Parse(p)
 	if errors.Is(err, mqttwire.ErrNotMQTT) {
@@ -37,99 +38,139 @@ func (c *conn) connect(p mqttwire.Packet) error {
 	if err != nil {
 		return err
 	}
-	c.id = string(h.ClientID)
-	if err := c.checkConnect(&h); err != nil {
+	c.id, c.user = string(h.ClientID), string(h.User)
+	if err := checkConnect(&h); err != nil {
 		return err
 	}
-	assigned := c.id == ""
-	if assigned {
+	if c.id == "" {
 		c.id = rand.Text()
 	}
-	if !c.login(&h) {
+	password := string(h.Password) // also carries a token or JWT, as in nats-server
+	if !c.client.Login(&wire.Connect{
+		Echo: true, Headers: true, Protocol: 1, Lang: "mqtt", Version: versions[h.Version], Name: c.id,
+		User: c.user, Pass: password, Token: password, JWT: password,
+	}) {
 		return nil
 	}
-	r, err := c.begin(&h)
+	r, err := c.session.open(&h)
 	if err != nil {
-		c.will = nil
 		return err
 	}
-	var props []byte
-	add := func(id mqttwire.PropertyID, value uint32) {
-		props = mqttwire.AppendProperty(props, &mqttwire.Property{ID: id, Num: value})
-	}
-	if h.Version == mqttwire.V5 {
-		if c.acct == nil {
-			add(mqttwire.MaxQoS, 0)
-			add(mqttwire.RetainAvailable, 0)
+	if w := h.Will; w != nil {
+		c.will = &mqttwire.Message{
+			Topic: bytes.Clone(w.Topic), Payload: bytes.Clone(w.Payload), Props: bytes.Clone(w.Props),
+			QoS: w.QoS, Retain: w.Retain,
 		}
-		add(mqttwire.TopicAliasMax, aliasMax)
-		add(mqttwire.MaxPacketSize, uint32(c.client.MaxPayload()+publishOverheadMax))
 	}
-	if assigned && h.Version == mqttwire.V5 {
-		props = mqttwire.AppendProperty(props, &mqttwire.Property{ID: mqttwire.AssignedClientID, Data: []byte(c.id)})
-	}
-	c.client.Queue().Lock()
-	c.window = windowMax
-	if limit, ok := h.Props.Get(mqttwire.ReceiveMax); ok {
-		c.window = min(c.window, int(limit.Num))
-	}
-	c.packetMax = math.MaxInt
-	if limit, ok := h.Props.Get(mqttwire.MaxPacketSize); ok {
-		c.packetMax = int(limit.Num)
-	}
-	if limit, ok := h.Props.Get(mqttwire.TopicAliasMax); ok {
-		c.aliasMax = int(min(limit.Num, aliasMax))
-	}
-	c.flow.Connect(c.window)
-	c.version, c.payloadMax = h.Version, c.client.MaxPayload()
-	c.client.Queue().Unlock()
+	c.queue.Lock()
+	c.window = min(numberOr(h.Props, mqttwire.ReceiveMax, windowMax), windowMax)
+	c.writer.packetMax = numberOr(h.Props, mqttwire.MaxPacketSize, math.MaxInt)
+	c.writer.aliasMax = min(numberOr(h.Props, mqttwire.TopicAliasMax, 0), aliasMax)
+	c.log.Connect(c.window, c.writer.writePubrel)
+	c.version, c.publisher.payloadMax = h.Version, c.client.MaxPayload()
+	c.queue.Unlock()
 	c.state.Or(connackSent)
-	c.client.Reply(mqttwire.AppendConnack(nil, h.Version, r != nil, mqttwire.CodeSuccess, props))
+	c.client.Reply(mqttwire.AppendConnack(nil, h.Version, r != nil, mqttwire.CodeSuccess, c.connackProperties(&h)))
 	if r != nil {
-		c.resume(r)
+		c.session.resume(r)
 	}
-	c.client.Queue().Lock()
-	c.changed = c.persistent // it is stored with the first subscription, or soon; not before all of an earlier one is there
-	c.client.Queue().Unlock()
-	c.keepAlive(h.KeepAlive)
+	// The first subscription or the next tick stores the session, but not before it has been fully restored.
+	c.queue.Lock()
+	c.session.Changed = c.session.persistent
+	c.queue.Unlock()
+	c.watchKeepAlive(h.KeepAlive)
 	return nil
 }
 
-// checkConnect refuses what the server does not do.
-func (c *conn) checkConnect(h *mqttwire.Hello) error {
+// checkConnect refuses what the server does not support.
+func checkConnect(h *mqttwire.Hello) error {
 	_, extended := h.Props.Get(mqttwire.AuthMethod)
 	switch {
 	case extended:
 		return errAuthMethod
-	case c.id == "" && !h.Clean && h.Version != mqttwire.V5:
+	case len(h.ClientID) == 0 && !h.Clean && h.Version != mqttwire.V5:
 		return errNoClientID
+	case h.Will != nil:
+		if _, err := mqttwire.AppendSubject(nil, h.Will.Topic); err != nil {
+			return fmt.Errorf("the will: %w", err)
+		}
 	}
-	w := h.Will
-	if w == nil {
-		return nil
-	}
-	if _, err := mqttwire.AppendSubject(nil, w.Topic); err != nil {
-		return fmt.Errorf("the will: %w", err)
-	}
-	c.will = &mqttwire.Message{Topic: bytes.Clone(w.Topic), Payload: bytes.Clone(w.Payload), Props: bytes.Clone(w.Props), QoS: w.QoS, Retain: w.Retain}
 	return nil
 }
 
-// login checks the credentials; false if the client has been sent away.
-func (c *conn) login(h *mqttwire.Hello) bool {
-	password := string(h.Password)
-	c.user = string(h.User)
-	opts := &wire.Connect{
-		Echo: true, Headers: true, Protocol: 1, Lang: "mqtt", Version: versions[h.Version], Name: c.id,
-		// A token, or a JWT, comes as the password, as in nats-server.
-		User: string(h.User), Pass: password, Token: password, JWT: password,
+// numberOr returns the value of a numeric property, or fallback if it is absent.
+func numberOr(props mqttwire.Properties, id mqttwire.PropertyID, fallback int) int {
+	if p, ok := props.Get(id); ok {
+		return int(p.Num)
 	}
-	if !c.client.Login(opts) {
-		c.will = nil
-		return false
-	}
-	return true
+	return fallback
 }
 
-// versions of the protocol as monitoring shows them.
-var versions = map[byte]string{mqttwire.V311: "3.1.1", mqttwire.V5: "5"}
+func (c *conn) connackProperties(h *mqttwire.Hello) (props []byte) {
+	if h.Version != mqttwire.V5 {
+		return nil
+	}
+	if c.acct == nil {
+		props = mqttwire.AppendProperty(props, &mqttwire.Property{ID: mqttwire.MaxQoS, Num: 0})
+		props = mqttwire.AppendProperty(props, &mqttwire.Property{ID: mqttwire.RetainAvailable, Num: 0})
+	}
+	props = mqttwire.AppendProperty(props, &mqttwire.Property{ID: mqttwire.TopicAliasMax, Num: aliasMax})
+	packetMax := uint32(c.client.MaxPayload() + publishOverheadMax)
+	props = mqttwire.AppendProperty(props, &mqttwire.Property{ID: mqttwire.MaxPacketSize, Num: packetMax})
+	if len(h.ClientID) == 0 {
+		props = mqttwire.AppendProperty(props, &mqttwire.Property{ID: mqttwire.AssignedClientID, Data: []byte(c.id)})
+	}
+	return props
+}
+
+// watchKeepAlive closes the connection when the client has been silent for 1.5 keep-alive intervals.
+func (c *conn) watchKeepAlive(seconds uint16) {
+	if seconds == 0 {
+		c.queue.StopTimer()
+		return
+	}
+	c.client.Watch(time.Duration(seconds)*time.Second*3/2, func() {
+		c.client.Stale()
+		c.client.Close(sysapi.StaleConnection)
+	})
+}
+
+// reasonCodes maps close reasons to MQTT 5 reason codes.
+var reasonCodes = map[sysapi.CloseReason]byte{
+	sysapi.AuthenticationTimeout:         mqttwire.CodeNotAuthorized,
+	sysapi.AuthenticationViolation:       mqttwire.CodeNotAuthorized,
+	sysapi.AuthenticationExpired:         mqttwire.CodeNotAuthorized,
+	sysapi.Revocation:                    mqttwire.CodeNotAuthorized,
+	sysapi.MissingAccount:                mqttwire.CodeNotAuthorized,
+	sysapi.ParseError:                    mqttwire.CodeMalformed,
+	sysapi.ProtocolViolation:             mqttwire.CodeProtocolError,
+	sysapi.BadClientProtocolVersion:      mqttwire.CodeUnsupportedVersion,
+	sysapi.MaxConnectionsExceeded:        mqttwire.CodeQuotaExceeded,
+	sysapi.MaxAccountConnectionsExceeded: mqttwire.CodeQuotaExceeded,
+	sysapi.MaxSubscriptionsExceeded:      mqttwire.CodeQuotaExceeded,
+	sysapi.MaxPayloadExceeded:            mqttwire.CodePacketTooLarge,
+	sysapi.StaleConnection:               mqttwire.CodeKeepAliveTimeout,
+	sysapi.ServerShutdown:                mqttwire.CodeShuttingDown,
+	sysapi.DuplicateClientID:             mqttwire.CodeTakenOver,
+	sysapi.Kicked:                        mqttwire.CodeAdministrative,
+}
+
+// LastWords implements client.Protocol. It returns a CONNACK if none has been sent, and otherwise, in MQTT 5, DISCONNECT.
+func (c *conn) LastWords(reason sysapi.CloseReason) []byte {
+	state := c.state.Load()
+	version, code := byte(state), cmp.Or(byte(state>>refusalShift), reasonCodes[reason])
+	switch {
+	case version == 0 || code == 0:
+		return nil
+	case state&connackSent == 0:
+		return mqttwire.AppendConnack(nil, version, false, code, nil)
+	case version != mqttwire.V5:
+		return nil
+	case reason == sysapi.ServerShutdown:
+		if to := c.host.Elsewhere(); to != "" {
+			props := mqttwire.AppendProperty(nil, &mqttwire.Property{ID: mqttwire.ServerReference, Data: []byte(to)})
+			return mqttwire.AppendDisconnect(nil, mqttwire.CodeUseAnotherServer, props)
+		}
+	}
+	return mqttwire.AppendDisconnect(nil, code, nil)
+}

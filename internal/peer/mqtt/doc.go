@@ -1,17 +1,17 @@
-// Package mqtt is a client that speaks MQTT 3.1.1 or 5: another protocol of peer/client, which does the rest.
+// Package mqtt serves MQTT 3.1.1 and 5, as a protocol of peer/client.
 //
-// Messages with QoS 1 and 2, retained messages and persistent sessions are in streams of the account. A Hub asks these for its clients. What
-// has been stored is published again by the stream; each client takes it as any subscriber does, and reads the stream only when it is
-// behind. So a session costs no consumer, goroutine or file.
+// QoS 1 and 2 messages, retained messages and persistent sessions are kept in streams of the account, which its
+// accountState talks to. The stream of messages, called the log, republishes what it stores. A client receives that
+// like any subscriber and reads the log only when it is behind, so a session needs no consumer, goroutine or file.
 //
-// Owns: which packets may come when and what each does, what the client is told when it is sent away, its will, its
-// keep-alive, the options of its subscriptions. Does not own: which message of the log is sent and when it is finished (core/mqttsession), the format of packets and the mapping of topics
-// (proto/mqttwire), who may log in, publish and subscribe, and everything that a client is apart from its protocol
-// (peer/client).
+// Owns: which packets are allowed when and what they do, reason codes, wills, keep-alive, subscription options. Does
+// not own: which message is sent or acknowledged when (core/mqttsession), the packet format and topic mapping
+// (proto/mqttwire), logins, permissions and everything else that is independent of the protocol (peer/client).
 //
-// Concurrency: the reader calls everything but Append and LastWords. Append is called under the queue's lock, which also
-// guards the options of subscriptions. state says what LastWords may write.
+// Concurrency: "the lock" is that of the connection's outgoing queue, and "the reader" is the connection's goroutine.
+// The reader calls the methods of client.Protocol, except Append and AppendRun, which run under the lock, and LastWords.
+// A result named over means that the queue is over its limit, and must be passed on to conn.unlock.
 //
-// Invariants: a topic that reaches another connection has no control character; a packet that is wrong does nothing but
-// end the connection.
+// Invariants: a topic that reaches another connection has no control character. An invalid packet does nothing but
+// close the connection.
 package mqtt

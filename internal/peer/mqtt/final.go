@@ -2,32 +2,35 @@ package mqtt
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sync"
-	"time"
+
+	"dunlin/internal/core/mqttsession"
 )
 
-// finalRecord is what a connection leaves as the record of its session. The hub keeps it until the stream has it, which may be without a leader.
+// finalRecord is the record that a connection leaves behind. The account keeps it until it is stored, since the stream
+// may have no leader. An empty body with a TTL deletes the session.
 type finalRecord struct {
-	mu           sync.Mutex // held while it is being stored
+	mu           sync.Mutex // held while the record is being stored
 	header, body []byte
-	acks         []string // for the consumers of groups, once it is stored
+	acks         []string // sent to the consumers of groups once the record is stored
 }
 
-// storeFinal stores the last record of a connection. After an error, clean and the next connection of the session try again.
+// storeFinal stores a final record. After an error, the cleaner and the session's next connection try again.
 func (a *accountState) storeFinal(key string, r *finalRecord) error {
 	a.replaceFinal(key, r)
 	return a.flushFinal(context.Background(), key)
 }
 
-// unstoredRecord is the last record of a session that the stream has not taken yet, nil if there is none.
+// unstoredRecord returns a session's final record if it is not stored yet, and otherwise nil.
 func (a *accountState) unstoredRecord(key string) *finalRecord {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.unstored[key]
 }
 
-// flushFinal stores that record.
+// flushFinal stores a session's unstored final record, if it has one.
 func (a *accountState) flushFinal(ctx context.Context, key string) error {
 	r := a.unstoredRecord(key)
 	if r == nil {
@@ -35,13 +38,13 @@ func (a *accountState) flushFinal(ctx context.Context, key string) error {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if a.unstoredRecord(key) != r { // it has been stored or replaced
+	if a.unstoredRecord(key) != r { // it was stored or replaced meanwhile
 		return nil
 	}
 	if err := a.storeMessage(ctx, sessionPrefix+key, r.header, r.body); err != nil {
 		return err
 	}
-	a.groupAcks.send(a, r.acks)
+	a.groupAcks.sendAcks(r.acks...)
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.unstored[key] == r {
@@ -50,8 +53,8 @@ func (a *accountState) flushFinal(ctx context.Context, key string) error {
 	return nil
 }
 
-// replaceFinal has r follow the last record of a session, which it returns if the stream has not taken it. r is nil if the caller stores a newer one
-// itself. The old one is not stored after replaceFinal has returned.
+// replaceFinal makes r a session's unstored record and returns the previous one, which will not be stored after that.
+// r is nil if the caller will store a newer record itself.
 func (a *accountState) replaceFinal(key string, r *finalRecord) (old *finalRecord) {
 	a.mu.Lock()
 	old = a.unstored[key]
@@ -64,92 +67,49 @@ func (a *accountState) replaceFinal(key string, r *finalRecord) (old *finalRecor
 	}
 	a.mu.Unlock()
 	if old != nil {
-		old.mu.Lock() // it may be on its way
+		old.mu.Lock() // wait for a store that is in progress
 		defer old.mu.Unlock()
 	}
 	return old
 }
 
-// dropFinal forgets the last record of a session that another server has stored a newer one of.
-func (a *accountState) dropFinal(key string) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	delete(a.unstored, key)
-}
-
-// retryUnconfirmed tells streams again what they have not confirmed.
+// retryUnconfirmed repeats the acknowledgements and final records that have not been confirmed.
 func (a *accountState) retryUnconfirmed(ctx context.Context) {
-	a.groupAcks.repeat(a)
+	a.groupAcks.repeatAcks()
+	var keys, acks []string
 	a.mu.Lock()
-	keys := make([]string, 0, len(a.unstored))
-	var acks []string
 	for key, r := range a.unstored {
 		keys, acks = append(keys, key), append(acks, r.acks...)
 	}
 	a.mu.Unlock()
-	a.extendAckWait(acks)
+	a.notifyConsumers(ackInProgress, acks...) // or other members would get the messages
 	ctx, cancel := context.WithTimeout(ctx, retryInterval)
 	defer cancel()
 	for _, key := range keys {
 		if a.flushFinal(ctx, key) != nil {
-			return // the next time
+			return // the next tick tries again
 		}
 	}
 }
 
-// extendAckWait has the consumers of groups wait longer for these acknowledgements, or another member would get the messages.
-func (a *accountState) extendAckWait(acks []string) {
-	for _, to := range acks {
-		a.client.Request(to, "", nil, []byte(ackInProgress))
+// findRecord returns the newest record of a session, or nil if it has none.
+func (a *accountState) findRecord(ctx context.Context, key string) (*mqttsession.Record, error) {
+	err := a.flushFinal(ctx, key)
+	if err != nil && !errors.Is(err, errRefused) {
+		return nil, err
 	}
-}
-
-// groupAcks tell the consumers of groups that a session has a message with QoS 2, so that no other member gets it. They are repeated until the
-// consumer confirms them.
-type groupAcks struct {
-	mu    sync.Mutex
-	count uint64
-	open  map[uint64]groupAck
-}
-
-type groupAck struct {
-	to string
-	at time.Time
-}
-
-func (g *groupAcks) send(a *accountState, to []string) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if g.open == nil && len(to) > 0 {
-		g.open = make(map[uint64]groupAck)
+	if r := a.unstoredRecord(key); err != nil && r != nil { // the disk may be full; the stream has nothing newer
+		return mqttsession.ParseRecord(r.body)
 	}
-	for _, one := range to {
-		g.count++
-		g.open[g.count] = groupAck{one, time.Now()}
-		g.publish(a, g.count)
+	a.mu.Lock()
+	known := a.offline[key] != nil
+	a.mu.Unlock()
+	if !known && !a.clustered() && !a.sharedStore.Load() { // a server that is alone knows all stored sessions
+		return nil, nil
 	}
-}
-
-func (g *groupAcks) publish(a *accountState, n uint64) {
-	a.client.Request(g.open[n].to, string(a.appendReply(nil, 0, kindGroupAck, n)), nil, []byte(ackDone))
-}
-
-func (g *groupAcks) confirm(n uint64) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	delete(g.open, n)
-}
-
-// repeat gives up where no consumer has answered for so long that messages are not recognised any more: somebody has removed it.
-func (g *groupAcks) repeat(a *accountState) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	for n, ack := range g.open {
-		switch age := time.Since(ack.at); {
-		case age > duplicateWindow:
-			delete(g.open, n)
-		case age > retryInterval:
-			g.publish(a, n)
-		}
+	resp, err := a.request(ctx, lastInSessions+sessionPrefix+key, nil)
+	if err != nil || isStatus(resp.header) {
+		return nil, err
 	}
+	return mqttsession.ParseRecord(resp.body)
 }

@@ -11,6 +11,7 @@ import (
 
 	"dunlin/internal/base/task"
 	"dunlin/internal/core/account"
+	"dunlin/internal/core/mqttsession"
 	"dunlin/internal/engine/local"
 )
 
@@ -26,14 +27,14 @@ func TestGroupAcksAreRepeated(t *testing.T) {
 			}
 		})
 		a := NewService(group, slog.New(slog.DiscardHandler), "S", Options{}).AddAccount(acc)
-		a.groupAcks.send(a, []string{"$JS.ACK.1"})
+		a.groupAcks.sendAcks("$JS.ACK.1")
 		for want := 1; want <= 2; want++ {
 			synctest.Wait()
 			if got != want {
 				t.Fatalf("the consumer got %d acknowledgements, expected %d", got, want)
 			}
 			time.Sleep(2 * retryInterval)
-			a.groupAcks.repeat(a)
+			a.groupAcks.repeatAcks()
 		}
 		synctest.Wait()
 		if got != 2 {
@@ -42,9 +43,9 @@ func TestGroupAcksAreRepeated(t *testing.T) {
 	})
 }
 
-// TestLateRecords: while the stream refuses the last record of a session, the messages that it is about stay with the client. A session that ends
+// TestUnstoredFinalRecords: while the stream refuses the last record of a session, the messages that it is about stay with the client. A session that ends
 // meanwhile does not come back.
-func TestLateRecords(t *testing.T) {
+func TestUnstoredFinalRecords(t *testing.T) {
 	for name, end := range map[string]func(*accountState) error{
 		"stored":  func(*accountState) error { return nil },
 		"expired": func(a *accountState) error { a.expireSessions(); return nil },
@@ -78,7 +79,7 @@ func TestLateRecords(t *testing.T) {
 				if r, err := a.findRecord(t.Context(), "key"); err != nil || r == nil || r.Client != "c" {
 					t.Errorf("the client comes back to %+v, %v", r, err)
 				}
-				a.announceOffline("key", &record{Left: 1, Expiry: 1}, 0)
+				a.addOffline("key", &mqttsession.Record{Left: 1, Expiry: 1}, 0, 0)
 				a.retryUnconfirmed(t.Context())
 				synctest.Wait()
 				if !slices.Equal(acks, []string{ackInProgress}) {
@@ -101,17 +102,18 @@ func TestLateRecords(t *testing.T) {
 	}
 }
 
-// TestReceivedIsHeldOn: no other member of a group gets a message that a client has, while the session is being stored.
-func TestReceivedIsHeldOn(t *testing.T) {
+// TestReceivedIsNotRedelivered: no other member of a group gets a message that a client has, while the session is being stored.
+func TestReceivedIsNotRedelivered(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		group, acc := task.NewGroup("test"), account.New("A")
 		defer group.Close()
 		consumer, got := local.New(acc, group, "", 1), ""
 		consumer.Subscribe("$JS.ACK.1", "", func(m *local.Msg) { got = string(m.Payload) })
-		c := &conn{acct: NewService(group, slog.New(slog.DiscardHandler), "S", Options{}).AddAccount(acc), persistent: true}
-		c.taken = map[uint16]*delivery{7: {ack: "$JS.ACK.1", seq: 3, qos: 2, received: true}}
-		c.ownFlights() // for the record
-		c.renew()
+		c := idleConn()
+		c.acct = NewService(group, slog.New(slog.DiscardHandler), "S", Options{}).AddAccount(acc)
+		c.groups.Add(7, &mqttsession.Delivery{Ack: "$JS.ACK.1", Seq: 3, QoS: 2, Received: true})
+		c.groups.TakeOwnership() // for the record
+		c.groups.tick()
 		synctest.Wait()
 		if got != ackInProgress {
 			t.Errorf("the consumer got %q", got)

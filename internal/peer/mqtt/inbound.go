@@ -2,374 +2,219 @@ package mqtt
 
 import (
 	"bytes"
-	"crypto/sha256"
-	"encoding/hex"
 	"fmt"
-	"math"
-	"slices"
 	"strconv"
 	"time"
 
+	"dunlin/internal/core/mqttsession"
 	"dunlin/internal/proto/jsapi"
 	"dunlin/internal/proto/mqttwire"
 	"dunlin/internal/proto/wire"
 )
 
-// An acknowledgement goes out when the stream has the message, and in the order of the messages.
-type pendingAck struct {
-	packet mqttwire.Type
-	id     uint16
-	code   byte
-	needs  int // answers of streams
+var errTooManyPending = &mqttwire.Error{Code: mqttwire.CodeReceiveMaxExceeded, Text: "more messages wait for their acknowledgement than there are packet ids"}
+
+// acker acknowledges the messages that the client publishes. The lock guards it.
+type acker struct {
+	conn *conn
+	mqttsession.AckQueue
+	lost bool // a store has failed and the client cannot be told, so the connection must close
 }
 
-// await notes that an acknowledgement is owed. Under the queue's lock.
-func (c *conn) await(t mqttwire.Type, id uint16, needs int) {
-	c.owed = append(c.owed, pendingAck{packet: t, id: id, needs: needs})
+// acknowledgeNow queues an acknowledgement that waits for no store. The reader calls it without the lock.
+func (a *acker) acknowledgeNow(t mqttwire.Type, id uint16, code byte) {
+	c := a.conn
+	c.client.Settle()
+	c.queue.Lock()
+	a.Expect(t, id, 1)
+	c.unlock(a.resolveStore(t, id, code))
+	c.client.Wrote()
 }
 
-// resolve notes one answer for an acknowledgement, and writes all that are ready and in front.
-func (c *conn) resolve(t mqttwire.Type, id uint16, code byte) (over bool) {
-	for i := range c.owed {
-		if a := &c.owed[i]; a.id == id && a.packet == t && a.needs > 0 {
-			a.needs--
-			a.code = max(a.code, code)
-			break
-		}
-	}
-	n := 0
-	for n < len(c.owed) && c.owed[n].needs == 0 {
-		a := &c.owed[n]
-		switch {
-		case a.packet != mqttwire.Pubcomp:
-		case a.code == mqttwire.CodeSuccess:
-			c.forgetHalf(a.id)
-		default:
-			c.dropHalf(a.id)
+// resolveStore records the result of one store and writes the acknowledgements that are ready.
+func (a *acker) resolveStore(t mqttwire.Type, id uint16, code byte) (over bool) {
+	c := a.conn
+	a.Resolve(t, id, code)
+	for ack, ok := a.Pop(); ok; ack, ok = a.Pop() {
+		if ack.Packet == mqttwire.Pubcomp {
+			c.qos2.completeExchange(ack)
 		}
 		var room [8]byte
-		over = c.writePacket(mqttwire.AppendAck(room[:0], a.packet, a.id, a.code, c.version)) || over
-		n++
-	}
-	c.answered += uint64(n)
-	if c.owed = c.owed[n:]; len(c.owed) == 0 {
-		c.owed = nil
+		over = c.writer.writePacket(mqttwire.AppendAck(room[:0], ack.Packet, ack.ID, ack.Code, c.version)) || over
 	}
 	return over
 }
 
-// acknowledge is await and resolve at once, by the reader.
-func (c *conn) acknowledge(t mqttwire.Type, id uint16, code byte) {
-	c.client.Settle()
-	q := c.client.Queue()
-	q.Lock()
-	c.await(t, id, 1)
-	over := c.resolve(t, id, code)
-	q.Unlock()
-	c.client.Wrote()
-	if over {
-		q.Overflow()
+// handleStored handles a stream's response to a message that the client published with a packet ID.
+func (a *acker) handleStored(kind byte, id uint16, ack []byte) (over bool) {
+	c, t, code := a.conn, mqttwire.Puback, byte(mqttwire.CodeSuccess)
+	if storeFailed(ack) {
+		code = mqttwire.CodeQuotaExceeded
 	}
-}
-
-// heldMessage is a message with QoS 2 until the client releases it.
-type heldMessage struct {
-	message mqttwire.Message
-	seq     uint64 // in the stream of sessions, 0 until it is stored there; under the queue's lock
-	done    string // the digest of a message that has gone out, whose content is not known any more
-}
-
-// owedMax is how many acknowledgements a client can wait for: there are no more packet ids.
-const owedMax = 0xffff
-
-var errTooManyPending = &mqttwire.Error{Code: mqttwire.CodeReceiveMaxExceeded, Text: "more messages wait for their acknowledgement than there are packet ids"}
-
-// heldMax bounds what is held in memory; other messages are read from the stream again.
-const heldMax = 1 << 20
-
-// publishLasting handles a PUBLISH with QoS 1 or 2.
-func (c *conn) publishLasting(m *mqttwire.Message) error {
-	if m.QoS == 1 {
-		return c.deliver(m, mqttwire.Puback, kindQoS1Stored, nil)
-	}
-	if m.Dup {
-		if known, err := c.repeated(m); known || err != nil {
-			return err
+	switch {
+	case kind == kindRetainedStored && id == 0: // QoS 0
+		return false
+	case kind == kindQoS2Stored, kind == kindRetainedStored && c.qos2.Get(id) != nil:
+		t = mqttwire.Pubcomp
+	case kind == kindQoS2Held:
+		t = mqttwire.Pubrec
+		if code != mqttwire.CodeSuccess {
+			c.qos2.Remove(id) // the client may reuse the packet ID
+		} else if h := c.qos2.Get(id); h != nil {
+			_, seq, _ := bytes.Cut(ack, []byte(`"seq":`))
+			h.Seq = leadingNumber(seq)
 		}
 	}
-	if err := c.ensureRecorded(); err != nil {
-		return err
+	if code != mqttwire.CodeSuccess && c.version != mqttwire.V5 { // MQTT 3.1.1 has no negative acknowledgement
+		a.lost = true
+		return false
 	}
-	q := c.client.Queue()
-	q.Lock()
-	c.await(mqttwire.Pubrec, m.ID, 1)
-	many := len(c.owed) > owedMax
-	h := c.half[m.ID]
-	again := h != nil && h.seq > 0
-	over := again && c.resolve(mqttwire.Pubrec, m.ID, mqttwire.CodeSuccess)
-	q.Unlock()
-	if over {
-		q.Overflow()
-	}
-	if many {
-		return errTooManyPending
-	}
-	if again {
-		c.client.Wrote()
-		return nil
-	}
-	if h == nil {
-		c.hold(&heldMessage{message: mqttwire.Message{
-			Topic: bytes.Clone(m.Topic), Payload: bytes.Clone(m.Payload), Props: bytes.Clone(m.Props), QoS: 2, ID: m.ID, Retain: m.Retain,
-		}}, heldMax)
-	}
-	// Its topic is a property among the others while it is stored.
-	props := mqttwire.AppendProperty(bytes.Clone(m.Props), &mqttwire.Property{ID: mqttwire.UserProperty, Data: []byte(topicField), Value: m.Topic})
-	if m.Retain {
-		props = mqttwire.AppendProperty(props, &mqttwire.Property{ID: mqttwire.UserProperty, Data: []byte(retainField)})
-	}
-	c.forward(qos2Prefix, strconv.AppendUint([]byte(c.key+"."), uint64(m.ID), 10), kindQoS2Held, uint64(m.ID), mqttwire.AppendHeader(nil, 2, props), m.Payload)
-	return nil
+	return a.resolveStore(t, id, code)
 }
 
-// hold keeps h in memory unless there are more than most bytes already.
-func (c *conn) hold(h *heldMessage, limit int) {
-	q := c.client.Queue()
-	q.Lock()
-	defer q.Unlock()
-	if c.heldBytes > limit {
-		return
-	}
-	if c.half == nil {
-		c.half = make(map[uint16]*heldMessage)
-	}
-	c.dropHalf(h.message.ID)
-	c.half[h.message.ID] = h
-	c.heldBytes += len(h.message.Payload)
-}
-
-// dropHalf forgets what is held with a packet id. Under the queue's lock.
-func (c *conn) dropHalf(id uint16) {
-	if h := c.half[id]; h != nil {
-		delete(c.half, id)
-		c.heldBytes -= len(h.message.Payload)
-	}
-}
-
-// Fields of a message with QoS 2 that has not been released.
+// Header fields of a QoS 2 message in the stream of sessions.
 const (
 	topicField  = "Nmqtt-Topic"
 	retainField = "Nmqtt-Retain"
-	doneField   = "Nmqtt-Done"
+	doneField   = "Nmqtt-Done" // the digest that replaces a released message
 )
 
-// release handles PUBREL: the message goes out.
-func (c *conn) release(id uint16) error {
-	q := c.client.Queue()
-	q.Lock()
-	h := c.half[id]
-	ready := h != nil && h.seq > 0
-	q.Unlock()
-	if !ready {
-		var err error
-		if h, err = c.earlier(id); err != nil {
+// qos2Receiver receives QoS 2 messages. It stores each in the stream of sessions before PUBREC, and publishes it at
+// PUBREL. The lock guards its cache.
+type qos2Receiver struct {
+	conn *conn
+	mqttsession.Unreleased
+}
+
+func (r *qos2Receiver) handlePublish(m *mqttwire.Message) error {
+	c := r.conn
+	if m.Dup {
+		if known, err := r.answerRepeat(m); known || err != nil {
+			return err
+		}
+	}
+	if err := c.session.ensureRecorded(); err != nil {
+		return err
+	}
+	c.queue.Lock()
+	ok := c.acker.Expect(mqttwire.Pubrec, m.ID, 1)
+	h := r.Get(m.ID)
+	stored, cache := h.Stored(), h == nil && !r.Full()
+	c.unlock(stored && c.acker.resolveStore(mqttwire.Pubrec, m.ID, mqttwire.CodeSuccess))
+	switch {
+	case !ok:
+		return errTooManyPending
+	case stored:
+		c.client.Wrote()
+		return nil
+	case cache:
+		r.cacheMessage(&mqttsession.Held{Message: mqttwire.Message{
+			Topic: bytes.Clone(m.Topic), Payload: bytes.Clone(m.Payload), Props: bytes.Clone(m.Props),
+			QoS: 2, ID: m.ID, Retain: m.Retain,
+		}})
+	}
+	// The subject names the session, so the topic is stored as one more property.
+	topic := mqttwire.Property{ID: mqttwire.UserProperty, Data: []byte(topicField), Value: m.Topic}
+	props := mqttwire.AppendProperty(bytes.Clone(m.Props), &topic)
+	if m.Retain {
+		props = mqttwire.AppendProperty(props, &mqttwire.Property{ID: mqttwire.UserProperty, Data: []byte(retainField)})
+	}
+	key := strconv.AppendUint([]byte(c.session.key+"."), uint64(m.ID), 10)
+	c.publisher.forwardToStream(qos2Prefix, key, kindQoS2Held, uint64(m.ID), mqttwire.AppendHeader(nil, 2, props), m.Payload)
+	return nil
+}
+
+// answerRepeat acknowledges m and returns true if it was already stored before a crash. Some clients publish a message
+// again even after they have released it.
+func (r *qos2Receiver) answerRepeat(m *mqttwire.Message) (bool, error) {
+	r.conn.queue.Lock()
+	cached := r.Get(m.ID) != nil
+	r.conn.queue.Unlock()
+	if cached {
+		return false, nil
+	}
+	h, err := r.loadMessage(m.ID)
+	if h == nil || !h.Matches(m) {
+		return false, err
+	}
+	r.cacheMessage(h)
+	r.conn.acker.acknowledgeNow(mqttwire.Pubrec, m.ID, mqttwire.CodeSuccess)
+	return true, nil
+}
+
+func (r *qos2Receiver) handlePubrel(id uint16) (err error) {
+	c := r.conn
+	c.queue.Lock()
+	h := r.Get(id)
+	stored := h.Stored()
+	c.queue.Unlock()
+	if !stored {
+		if h, err = r.loadMessage(id); err != nil {
 			return err
 		}
 		if h == nil {
-			c.acknowledge(mqttwire.Pubcomp, id, mqttwire.CodeIDNotFound)
+			c.acker.acknowledgeNow(mqttwire.Pubcomp, id, mqttwire.CodeIDNotFound)
 			return nil
 		}
-		c.hold(h, math.MaxInt)
+		r.cacheMessage(h)
 	}
-	if h.done != "" {
-		c.acknowledge(mqttwire.Pubcomp, id, mqttwire.CodeSuccess)
+	if h.Digest != "" {
+		c.acker.acknowledgeNow(mqttwire.Pubcomp, id, mqttwire.CodeSuccess)
 		return nil
 	}
-	return c.deliver(&h.message, mqttwire.Pubcomp, kindQoS2Stored, fmt.Appendf(nil, "q2-%d", h.seq))
+	return c.publisher.publishAndStore(&h.Message, mqttwire.Pubcomp, kindQoS2Stored, fmt.Appendf(nil, "q2-%d", h.Seq))
 }
 
-// earlier finds what an earlier connection has published with a packet id, nil for nothing.
-func (c *conn) earlier(id uint16) (*heldMessage, error) {
-	resp, err := c.acct.request(c.client.Context(), lastGetSubject(SessionsStream, qos2Prefix+c.key+"."+strconv.Itoa(int(id))), nil, nil)
+// completeExchange drops a message at PUBCOMP, and on success replaces its stored copy by its digest. The caller holds
+// the lock.
+func (r *qos2Receiver) completeExchange(ack mqttsession.Ack) {
+	if h := r.Remove(ack.ID); ack.Code == mqttwire.CodeSuccess && h.Stored() && h.Digest == "" {
+		header := fmt.Appendf(nil, "NATS/1.0\r\n%s:%d\r\n%s:%ds\r\n%s:%s\r\n\r\n",
+			jsapi.HdrExpectedSubjSeq, h.Seq, jsapi.HdrTTL, duplicateWindow/time.Second, doneField, mqttsession.Digest(&h.Message))
+		r.conn.acct.client.Publish(r.subjectOf(ack.ID), "", header, nil)
+	}
+}
+
+func (r *qos2Receiver) cacheMessage(h *mqttsession.Held) {
+	r.conn.queue.Lock()
+	defer r.conn.queue.Unlock()
+	r.Add(h)
+}
+
+func (r *qos2Receiver) subjectOf(id uint16) string {
+	return qos2Prefix + r.conn.session.key + "." + strconv.Itoa(int(id))
+}
+
+// loadMessage reads the message with a packet ID from the stream of sessions. It returns nil if there is none.
+func (r *qos2Receiver) loadMessage(id uint16) (*mqttsession.Held, error) {
+	resp, err := r.conn.acct.request(r.conn.client.Context(), lastInSessions+r.subjectOf(id), nil)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", errUnavailable, err)
 	}
 	if isStatus(resp.header) || len(resp.header) == 0 {
 		return nil, nil
 	}
-	if done := wire.Field(resp.header, doneField); len(done) > 0 {
-		return &heldMessage{seq: seqOf(resp.header), done: string(done), message: mqttwire.Message{ID: id}}, nil
+	h := &mqttsession.Held{Seq: seqOf(resp.header), Digest: string(wire.Field(resp.header, doneField))}
+	m := &h.Message
+	m.ID, m.QoS = id, 2
+	if h.Digest != "" {
+		return h, nil
 	}
-	return restoreHeld(id, &resp)
-}
-
-// repeated answers a message that was published before a crash, and reports whether it was one. Some clients publish it again although
-// they have released it.
-func (c *conn) repeated(m *mqttwire.Message) (bool, error) {
-	q := c.client.Queue()
-	q.Lock()
-	here := c.half[m.ID] != nil
-	q.Unlock()
-	if here {
-		return false, nil
-	}
-	h, err := c.earlier(m.ID)
-	if err != nil || h == nil || h.done != "" && h.done != digest(m) || h.done == "" && digest(&h.message) != digest(m) {
-		return false, err
-	}
-	c.hold(h, math.MaxInt)
-	c.acknowledge(mqttwire.Pubrec, m.ID, mqttwire.CodeSuccess)
-	return true, nil
-}
-
-// digest tells messages apart that have the same packet id one after the other.
-func digest(m *mqttwire.Message) string {
-	h := sha256.New()
-	h.Write(m.Topic)
-	h.Write([]byte{0})
-	h.Write(m.Payload)
-	return hex.EncodeToString(h.Sum(nil)[:8])
-}
-
-// restoreHeld reads the first half of a message that an earlier connection has stored.
-func restoreHeld(id uint16, resp *response) (*heldMessage, error) {
-	h := &heldMessage{seq: seqOf(resp.header), message: mqttwire.Message{Payload: resp.body, QoS: 2, ID: id}}
+	m.Payload = resp.body
 	props, _ := mqttwire.AppendProperties(nil, resp.header, 0)
-	var keep []byte
 	list := mqttwire.Properties(props)
 	for p := (mqttwire.Property{}); list.Next(&p); {
 		switch {
-		case p.ID != mqttwire.UserProperty:
-			keep = mqttwire.AppendProperty(keep, &p)
-		case string(p.Data) == topicField:
-			h.message.Topic = bytes.Clone(p.Value)
-		case string(p.Data) == retainField:
-			h.message.Retain = true
+		case p.ID == mqttwire.UserProperty && string(p.Data) == topicField:
+			m.Topic = bytes.Clone(p.Value)
+		case p.ID == mqttwire.UserProperty && string(p.Data) == retainField:
+			m.Retain = true
 		default:
-			keep = mqttwire.AppendProperty(keep, &p)
+			m.Props = mqttwire.AppendProperty(m.Props, &p)
 		}
 	}
-	h.message.Props = keep
-	if len(h.message.Topic) == 0 {
+	if len(m.Topic) == 0 {
 		return nil, fmt.Errorf("the message with packet id %d is stored without its topic", id)
 	}
 	return h, nil
-}
-
-// deliver publishes m, and stores it if some session wants it with more than QoS 0. The client gets t when that is done.
-func (c *conn) deliver(m *mqttwire.Message, t mqttwire.Type, kind byte, id []byte) error {
-	subj, allowed, err := c.send(m)
-	if err != nil {
-		return err
-	}
-	if !allowed {
-		code := byte(mqttwire.CodeNotAuthorized)
-		if t == mqttwire.Pubcomp {
-			code = mqttwire.CodeSuccess
-		}
-		c.acknowledge(t, m.ID, code)
-		return nil
-	}
-	needs, wanted := 0, c.wanted(subj)
-	if m.Retain {
-		needs++
-	}
-	if wanted {
-		needs++
-	}
-	if needs == 0 {
-		c.acknowledge(t, m.ID, mqttwire.CodeSuccess)
-		return nil
-	}
-	q := c.client.Queue()
-	q.Lock()
-	c.await(t, m.ID, needs)
-	many := len(c.owed) > owedMax
-	q.Unlock()
-	if many {
-		return errTooManyPending
-	}
-	if m.Retain {
-		c.retain(m, subj)
-	}
-	if !wanted {
-		return nil
-	}
-	header := headerOf(m)
-	if id != nil {
-		header = append(slices.Clone(header[:len(header)-2]), jsapi.HdrMsgID+":"...)
-		header = append(append(header, id...), "\r\n\r\n"...)
-	}
-	c.forward(logPrefix, subj, kind, uint64(m.ID), header, m.Payload)
-	return nil
-}
-
-// finished takes the acknowledgement of a stream. Under the queue's lock.
-func (c *conn) finished(kind byte, id uint16, m *wire.Msg) (over bool) {
-	code := byte(mqttwire.CodeSuccess)
-	ack := m.Body[m.Header:]
-	if storeFailed(ack) {
-		code = mqttwire.CodeQuotaExceeded
-	}
-	switch kind {
-	case kindRetainedStored:
-		if id == 0 {
-			return false
-		}
-		if h := c.half[id]; h != nil {
-			return c.resolveStored(mqttwire.Pubcomp, id, code)
-		}
-		return c.resolveStored(mqttwire.Puback, id, code)
-	case kindQoS1Stored:
-		return c.resolveStored(mqttwire.Puback, id, code)
-	case kindQoS2Held:
-		if code != mqttwire.CodeSuccess {
-			c.dropHalf(id) // the client may use the packet id for another message
-		} else if h := c.half[id]; h != nil {
-			h.seq = ackedSeq(ack)
-		}
-		return c.resolveStored(mqttwire.Pubrec, id, code)
-	}
-	return c.resolveStored(mqttwire.Pubcomp, id, code)
-}
-
-// resolveStored is resolve for what a stream has answered. A 3.1.1 client cannot be told of a failure: it gets no answer, and the
-// connection ends, so that it publishes again.
-func (c *conn) resolveStored(t mqttwire.Type, id uint16, code byte) (over bool) {
-	if code != mqttwire.CodeSuccess && c.version != mqttwire.V5 {
-		c.lost = true
-		return false
-	}
-	return c.resolve(t, id, code)
-}
-
-// forgetHalf replaces a message that was released by its digest. Under the queue's lock.
-func (c *conn) forgetHalf(id uint16) {
-	h := c.half[id]
-	if h == nil {
-		return
-	}
-	c.dropHalf(id)
-	if h.seq > 0 && h.done == "" {
-		header := fmt.Appendf(nil, "NATS/1.0\r\n%s:%d\r\n%s:%ds\r\n%s:%s\r\n\r\n",
-			jsapi.HdrExpectedSubjSeq, h.seq, jsapi.HdrTTL, duplicateWindow/time.Second, doneField, digest(&h.message))
-		c.acct.client.Publish(qos2Prefix+c.key+"."+strconv.Itoa(int(id)), "", header, nil)
-	}
-}
-
-// ackedSeq is the sequence in the acknowledgement of a stream.
-func ackedSeq(ack []byte) uint64 {
-	_, rest, _ := bytes.Cut(ack, []byte(`"seq":`))
-	return leadingNumber(rest)
-}
-
-// leadingNumber reads the digits that b begins with.
-func leadingNumber(b []byte) (n uint64) {
-	for _, c := range b {
-		if c < '0' || c > '9' {
-			break
-		}
-		n = n*10 + uint64(c-'0')
-	}
-	return n
 }

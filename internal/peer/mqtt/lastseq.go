@@ -2,66 +2,57 @@ package mqtt
 
 import (
 	"context"
-	"encoding/json"
 	"sync"
 
 	"dunlin/internal/proto/jsapi"
 )
 
-// lastSeqQuery asks for the newest message of a stream, once for all clients that have come since the last question.
+// lastSeqQuery asks for a stream's newest sequence. Callers that arrive during one request share the next.
 type lastSeqQuery struct {
-	mu      sync.Mutex
-	running *lastSeqResult // to the last question
-	next    *lastSeqResult // to the one after it
+	mu            sync.Mutex
+	running, next *lastSeqResult
 }
 
 type lastSeqResult struct {
-	done chan struct{} // closed when the others are set
+	done chan struct{} // closed when seq and err are set
 	seq  uint64
 	err  error
 }
 
-// get returns what ask says after get was called.
-func (n *lastSeqQuery) get(ask func() (uint64, error)) (uint64, error) {
-	n.mu.Lock()
-	result, before := n.next, n.running
-	first := result == nil
-	if first {
-		result = &lastSeqResult{done: make(chan struct{})}
-		n.next = result
+// get returns the result of a call of ask that started after get was called.
+func (q *lastSeqQuery) get(ask func() (uint64, error)) (uint64, error) {
+	q.mu.Lock()
+	if shared := q.next; shared != nil {
+		q.mu.Unlock()
+		<-shared.done
+		return shared.seq, shared.err
 	}
-	n.mu.Unlock()
-	if !first {
-		<-result.done
-		return result.seq, result.err
+	result, previous := &lastSeqResult{done: make(chan struct{})}, q.running
+	q.next = result
+	q.mu.Unlock()
+	if previous != nil {
+		<-previous.done
 	}
-	if before != nil {
-		<-before.done
-	}
-	n.mu.Lock()
-	n.running, n.next = result, nil // who comes now needs another answer
-	n.mu.Unlock()
+	q.mu.Lock()
+	q.running, q.next = result, nil // later callers need a newer result
+	q.mu.Unlock()
 	result.seq, result.err = ask()
 	close(result.done)
 	return result.seq, result.err
 }
 
-// lastSeq is the sequence of the newest message of a stream.
+// lastSeq returns the newest sequence of the log or of the stream of retained messages.
 func (a *accountState) lastSeq(ctx context.Context, stream string) (uint64, error) {
 	if seq, ok := a.service.options.Last(a.account.Name, stream); ok {
 		return seq, nil
 	}
-	n := &a.lastMessage
+	q := &a.lastMessage
 	if stream == retainedStream {
-		n = &a.lastRetained
+		q = &a.lastRetained
 	}
-	return n.get(func() (uint64, error) {
-		resp, err := a.request(ctx, "$JS.API.STREAM.INFO."+stream, nil, nil)
-		if err != nil {
-			return 0, err
-		}
+	return q.get(func() (uint64, error) {
 		var info struct{ State jsapi.StreamState }
-		err = json.Unmarshal(resp.body, &info)
+		err := a.callAPI(ctx, "STREAM.INFO."+stream, nil, &info)
 		return info.State.LastSeq, err
 	})
 }

@@ -6,8 +6,8 @@ import (
 	"testing/synctest"
 )
 
-// TestNewest: clients that come while a question is open share the next one, whose answer is newer than they are.
-func TestNewest(t *testing.T) {
+// TestLastSeqQuery: callers that arrive during a request share the next one, whose result is newer than their call.
+func TestLastSeqQuery(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var n lastSeqQuery
 		asked, answers := uint64(0), make(chan struct{})

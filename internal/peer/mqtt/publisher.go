@@ -2,8 +2,14 @@ package mqtt
 
 import (
 	"bytes"
-	"fmt"
+	"encoding/base64"
+	"slices"
+	"strconv"
+	"strings"
 
+	"dunlin/internal/base/bufpool"
+	"dunlin/internal/core/sublist"
+	"dunlin/internal/proto/jsapi"
 	"dunlin/internal/proto/mqttwire"
 	"dunlin/internal/proto/wire"
 )
@@ -11,165 +17,261 @@ import (
 var (
 	errAlias    = &mqttwire.Error{Code: mqttwire.CodeTopicAliasInvalid, Text: "the topic alias is 0, above the maximum, or has no topic yet"}
 	errTooLarge = &mqttwire.Error{Code: mqttwire.CodePacketTooLarge, Text: "the payload is larger than max_payload"}
+	errQoS      = &mqttwire.Error{Code: mqttwire.CodeQoSNotSupported, Text: "the account has no streams, and takes messages with QoS 0 only; enable jetstream"}
+	errRetain   = &mqttwire.Error{Code: mqttwire.CodeRetainNotSupported, Text: "the account has no streams, and retains no messages; enable jetstream"}
 )
 
-// publish handles PUBLISH.
-func (c *conn) publish(p mqttwire.Packet) error {
-	if c.repeat(&p) {
+const (
+	aliasMax       = 64       // topic aliases in each direction
+	correlationMax = 256      // bytes of correlation data in a reply subject
+	scratchMin     = 16 << 10 // enough for as many small messages as are delivered together
+	headRoom       = 64       // for the header and sizes of a message without properties
+	forwardRoom    = 160      // for what forwardToStream adds
+	propertyRoom   = 16       // header bytes per byte of properties, in the worst case of the shortest property
+)
+
+// publisher turns the client's PUBLISH packets into NATS messages. Only the reader uses it.
+type publisher struct {
+	conn       *conn
+	payloadMax int
+	aliases    map[uint16][]byte // the client's topic aliases
+	scratch    []byte            // holds the batch's messages until they are delivered together
+	topic      []byte            // of the previous message
+	subj       []byte            // of the previous message; points into scratch
+	replies    *sublist.Sub      // for replies to requests with correlation data
+	received   [3]uint32         // messages in this batch, by QoS
+}
+
+func (p *publisher) handlePublish(packet mqttwire.Packet) error {
+	if p.publishRepeat(&packet) {
 		return nil
 	}
+	c := p.conn
 	var m mqttwire.Message
-	if err := m.Parse(p, c.version); err != nil {
+	if err := m.Parse(packet, c.version); err != nil {
 		return err
 	}
-	c.received[m.QoS]++
+	p.received[m.QoS]++
 	if len(m.Props) > 0 {
-		if err := c.resolveAlias(&m); err != nil {
+		if err := p.resolveAlias(&m); err != nil {
 			return err
 		}
 	}
 	switch {
-	case len(m.Payload) > c.payloadMax:
+	case len(m.Payload) > p.payloadMax:
 		return errTooLarge
 	case m.QoS > 0 && c.acct == nil:
 		return errQoS
 	case m.Retain && c.acct == nil:
 		return errRetain
-	case m.QoS > 0:
-		return c.publishLasting(&m)
+	case m.QoS == 1:
+		return p.publishAndStore(&m, mqttwire.Puback, kindQoS1Stored, nil)
+	case m.QoS == 2:
+		return c.qos2.handlePublish(&m)
 	}
-	subj, allowed, err := c.send(&m)
+	subj, allowed, err := p.publishMessage(&m)
 	if allowed && m.Retain {
-		c.retain(&m, subj)
+		p.storeRetained(&m, subj)
 	}
 	return err
 }
 
-// repeat publishes a message that differs from the one before in its payload only, as most do. Nothing is to be decided for it.
-func (c *conn) repeat(p *mqttwire.Packet) bool {
-	if c.subj == nil || !c.client.MayRepeat() {
+// publishRepeat is the fast path for the usual message, which differs from the previous one only in its payload.
+func (p *publisher) publishRepeat(packet *mqttwire.Packet) bool {
+	if p.subj == nil || !p.conn.client.MayRepeat() {
 		return false
 	}
-	payload, ok := p.Repeats(c.subjTopic, c.version)
-	if !ok || len(payload) > c.payloadMax || cap(c.scratch)-len(c.scratch) < headRoom+len(payload) {
+	payload, ok := packet.Repeats(p.topic, p.conn.version)
+	if !ok || len(payload) > p.payloadMax || cap(p.scratch)-len(p.scratch) < headRoom+len(payload) {
 		return false
 	}
 	var out wire.Msg
-	c.scratch = out.ComposeBehind(c.scratch, c.subj, nil, mqttwire.PlainHeader(0), payload)
-	c.client.Repeat(&out)
-	c.received[0]++
+	p.scratch = out.ComposeBehind(p.scratch, p.subj, nil, mqttwire.PlainHeader(0), payload)
+	p.conn.client.Repeat(&out)
+	p.received[0]++
 	return true
 }
 
-// publishWill publishes the will.
-func (c *conn) publishWill(w *mqttwire.Message) error {
-	if c.acct == nil {
-		w.QoS, w.Retain = 0, false
-	}
-	if delay, ok := w.Props.Get(mqttwire.WillDelay); ok && delay.Num > 0 && c.acct != nil && c.persistent {
-		return c.scheduleWill(w, min(delay.Num, c.expiry))
-	}
-	subj, allowed, err := c.send(w)
-	if err != nil || !allowed {
-		return err
-	}
-	if w.Retain {
-		c.retain(w, subj)
-	}
-	if w.QoS > 0 && c.wanted(subj) {
-		c.forward(logPrefix, subj, kindRequest, 0, headerOf(w), w.Payload)
-	}
-	return nil
-}
-
-// resolveAlias gives m the topic that its alias stands for, or notes the topic for the alias.
-func (c *conn) resolveAlias(m *mqttwire.Message) error {
+// resolveAlias fills in the topic of m from its alias, or defines the alias if m has both.
+func (p *publisher) resolveAlias(m *mqttwire.Message) error {
 	alias, ok := m.Props.Get(mqttwire.TopicAlias)
-	if !ok {
-		return nil
-	}
 	n := uint16(alias.Num)
-	if n > aliasMax {
+	switch {
+	case !ok:
+	case n > aliasMax, len(m.Topic) == 0 && p.aliases[n] == nil:
 		return errAlias
-	}
-	if len(m.Topic) == 0 {
-		if m.Topic = c.aliases[n]; m.Topic == nil {
-			return errAlias
-		}
-		return nil
-	}
-	if c.aliases == nil {
-		c.aliases = make(map[uint16][]byte)
-	}
-	if !bytes.Equal(c.aliases[n], m.Topic) {
-		c.aliases[n] = bytes.Clone(m.Topic)
+	case len(m.Topic) == 0:
+		m.Topic = p.aliases[n]
+	case p.aliases == nil:
+		p.aliases = map[uint16][]byte{n: bytes.Clone(m.Topic)}
+	case !bytes.Equal(p.aliases[n], m.Topic):
+		p.aliases[n] = bytes.Clone(m.Topic)
 	}
 	return nil
 }
 
-const (
-	headRoom     = 64  // for the header and the sizes of a message without properties
-	forwardRoom  = 160 // for what forward has beside that
-	propertyRoom = 16  // for each byte of properties: the shortest one makes the longest field
-)
-
-// reservedTopics begins the topics of what the server stores for MQTT clients. With them, a client could get around what is denied to it.
-const reservedTopics = "$MQTT/"
-
-func isReserved(topic []byte) bool { return bytes.HasPrefix(topic, []byte(reservedTopics)) }
-
-// send publishes m to the subject of its topic, and returns the one that the account's mappings make of it. What the client may not publish is dropped, and the log says so: MQTT 3.1.1 has
-// no answer for it.
-func (c *conn) send(m *mqttwire.Message) (to []byte, allowed bool, err error) {
+// publishMessage publishes m and returns its subject after the account's mappings. A message that the client may not
+// publish is dropped and logged, because MQTT 3.1.1 has no way to refuse it.
+func (p *publisher) publishMessage(m *mqttwire.Message) (mapped []byte, allowed bool, err error) {
 	if isReserved(m.Topic) {
-		c.client.LogError(fmt.Sprintf("MQTT client %q may not publish to %q: topics that begin with %s are the server's own", c.id, m.Topic, reservedTopics))
+		p.conn.logError("MQTT client %q may not publish to %q: topics that begin with %s are the server's own", m.Topic, reservedTopics)
 		return nil, false, nil
 	}
-	// Messages wait in scratch to be delivered together.
 	room := 2*len(m.Topic) + len(m.Payload) + propertyRoom*len(m.Props) + headRoom
 	if (m.QoS > 0 || m.Retain) && room < scratchMin/4 {
-		room += 2 * (room + forwardRoom) // for streams
+		room += 2 * (room + forwardRoom) // for the copies that go to streams
 	}
-	c.makeRoom(room)
-	subj, err := c.subject(m.Topic)
-	if err != nil {
-		return nil, false, err
+	p.reserveScratch(room)
+	if p.subj == nil || !bytes.Equal(m.Topic, p.topic) {
+		from := len(p.scratch)
+		if p.scratch, err = mqttwire.AppendSubject(p.scratch, m.Topic); err != nil {
+			return nil, false, err
+		}
+		p.subj, p.topic = p.scratch[from:], append(p.topic[:0], m.Topic...)
 	}
 	var reply []byte
 	if to, ok := m.Props.Get(mqttwire.ResponseTopic); ok {
-		from := len(c.scratch)
-		if c.scratch, err = c.replyTo(c.scratch, m, to.Data); err != nil {
+		from := len(p.scratch)
+		if p.scratch, err = mqttwire.AppendSubject(p.appendCorrelation(p.scratch, m), to.Data); err != nil {
 			return nil, false, err
 		}
-		reply = c.scratch[from:]
+		reply = p.scratch[from:]
 	}
 	header := mqttwire.PlainHeader(m.QoS)
 	if len(m.Props) > 0 {
-		from := len(c.scratch)
-		c.scratch = mqttwire.AppendHeader(c.scratch, m.QoS, m.Props)
-		header = c.scratch[from:]
+		from := len(p.scratch)
+		p.scratch = mqttwire.AppendHeader(p.scratch, m.QoS, m.Props)
+		header = p.scratch[from:]
 	}
 	var out wire.Msg
-	c.scratch = out.ComposeBehind(c.scratch, subj, reply, header, m.Payload)
-	allowed = c.client.Publish(&out)
+	p.scratch = out.ComposeBehind(p.scratch, p.subj, reply, header, m.Payload)
+	allowed = p.conn.client.Publish(&out)
 	return out.Subject, allowed, nil
 }
 
-// subject is that of a topic. It stays in scratch, since the next message often has the same one.
-func (c *conn) subject(topic []byte) ([]byte, error) {
-	if c.subj != nil && bytes.Equal(topic, c.subjTopic) {
-		return c.subj, nil
+// appendCorrelation starts the reply subject of a request that has correlation data. See replySink.
+func (p *publisher) appendCorrelation(dst []byte, m *mqttwire.Message) []byte {
+	c := p.conn
+	data, ok := m.Props.Get(mqttwire.CorrelationData)
+	if !ok || c.acct == nil || len(data.Data) == 0 || len(data.Data) > correlationMax {
+		return dst
 	}
-	from := len(c.scratch)
-	var err error
-	if c.scratch, err = mqttwire.AppendSubject(c.scratch, topic); err != nil {
-		return nil, err
+	if p.replies == nil {
+		p.replies = c.acct.subscribe(&replySink{c}, replyPrefix+c.acct.service.server+"."+c.cid+".>")
 	}
-	c.subj, c.subjTopic = c.scratch[from:], append(c.subjTopic[:0], topic...)
-	return c.subj, nil
+	dst = append(dst, strings.TrimSuffix(p.replies.Subject(), ">")...)
+	return append(base64.RawURLEncoding.AppendEncode(dst, data.Data), '.')
 }
 
-// headerOf is the NATS header of m, which is not to be changed.
+// publishAndStore publishes a QoS 1 or 2 message, stores it where it is needed, and then sends the client ack. If
+// msgID is not nil, the log uses it to detect duplicates.
+func (p *publisher) publishAndStore(m *mqttwire.Message, ack mqttwire.Type, kind byte, msgID []byte) error {
+	c := p.conn
+	subj, allowed, err := p.publishMessage(m)
+	if err != nil {
+		return err
+	}
+	stores, wanted, code := 0, allowed && p.needsLog(subj), byte(mqttwire.CodeSuccess)
+	if allowed && m.Retain {
+		stores++
+	}
+	if wanted {
+		stores++
+	}
+	if !allowed && ack != mqttwire.Pubcomp {
+		code = mqttwire.CodeNotAuthorized
+	}
+	if stores == 0 {
+		c.acker.acknowledgeNow(ack, m.ID, code)
+		return nil
+	}
+	c.queue.Lock()
+	ok := c.acker.Expect(ack, m.ID, stores)
+	c.queue.Unlock()
+	if !ok {
+		return errTooManyPending
+	}
+	if m.Retain {
+		p.storeRetained(m, subj)
+	}
+	if wanted {
+		header := headerOf(m)
+		if msgID != nil {
+			header = appendField(slices.Clone(header), jsapi.HdrMsgID, msgID)
+		}
+		p.forwardToStream(logPrefix, subj, kind, uint64(m.ID), header, m.Payload)
+	}
+	return nil
+}
+
+// needsLog reports whether a session wants QoS 1 and 2 messages on subj. In a cluster it assumes so, because a server
+// that has just failed takes the interest of its sessions with it.
+func (p *publisher) needsLog(subj []byte) bool {
+	if p.conn.acct.clustered() {
+		return true
+	}
+	return p.conn.client.Wanted(append(append(p.scratch[len(p.scratch):], republishPrefix...), subj...))
+}
+
+// storeRetained stores m as the retained message of its subject. An empty message replaces that and then expires.
+func (p *publisher) storeRetained(m *mqttwire.Message, subj []byte) {
+	n := p.conn.acct.retainedStores.add()<<16 | uint64(m.ID)
+	p.forwardToStream(retainedPrefix, subj, kindRetainedStored, n, retainedHeader(m), m.Payload)
+}
+
+// forwardToStream publishes to a stream, using scratch if it has room. The response goes to conn.handleResponse.
+func (p *publisher) forwardToStream(prefix string, subj []byte, kind byte, n uint64, header, payload []byte) {
+	limit := len(prefix) + len(subj) + len(header) + len(payload) + forwardRoom
+	buf := p.scratch[len(p.scratch):]
+	fits := cap(buf) >= limit
+	if !fits {
+		buf = make([]byte, 0, limit)
+	}
+	to := append(append(buf, prefix...), subj...)
+	buf = p.conn.acct.appendReply(to, p.conn.client.ID(), kind, n)
+	var out wire.Msg
+	buf = out.ComposeBehind(buf, to, buf[len(to):], header, payload)
+	if fits {
+		p.scratch = p.scratch[:min(len(p.scratch)+len(buf), cap(p.scratch))]
+	}
+	p.conn.client.Forward(&out)
+}
+
+// reserveScratch makes room for n bytes, if necessary by delivering the messages in scratch.
+func (p *publisher) reserveScratch(n int) {
+	if cap(p.scratch)-len(p.scratch) >= n {
+		return
+	}
+	p.conn.client.Settle()
+	p.scratch, p.subj = p.scratch[:0], nil
+	if cap(p.scratch) < n {
+		p.releaseBuffers()
+		p.scratch = bufpool.Get(max(n, scratchMin))
+	}
+}
+
+func (p *publisher) releaseBuffers() {
+	bufpool.Put(p.scratch)
+	p.scratch, p.subj = nil, nil
+	if cap(p.topic) > topicBufferMax {
+		p.topic = nil
+	}
+}
+
+// flushCounts adds the messages of this batch to the connection's counts.
+func (p *publisher) flushCounts() {
+	if p.received == ([3]uint32{}) {
+		return
+	}
+	p.conn.queue.Lock()
+	for qos, n := range p.received {
+		p.conn.writer.counts.Received[qos] += uint64(n)
+	}
+	p.conn.queue.Unlock()
+	p.received = [3]uint32{}
+}
+
+// headerOf returns the NATS header of m. The caller must not modify it.
 func headerOf(m *mqttwire.Message) []byte {
 	if len(m.Props) == 0 {
 		return mqttwire.PlainHeader(m.QoS)
@@ -177,27 +279,21 @@ func headerOf(m *mqttwire.Message) []byte {
 	return mqttwire.AppendHeader(nil, m.QoS, m.Props)
 }
 
-// wanted reports whether a message with more than QoS 0 is to be stored. In a cluster, another server may just have gone with what its sessions
-// want.
-func (c *conn) wanted(subj []byte) bool {
-	return c.acct.clustered() || c.client.Wanted(append(append(c.scratch[len(c.scratch):], republishPrefix...), subj...))
+// retainedHeader returns the NATS header of m as a retained message, with a TTL if it expires.
+func retainedHeader(m *mqttwire.Message) []byte {
+	expiry, expires := m.Props.Get(mqttwire.MessageExpiry)
+	if len(m.Payload) == 0 {
+		expiry.Num = 1
+	} else if !expires {
+		return headerOf(m)
+	}
+	var room [16]byte
+	ttl := append(strconv.AppendUint(room[:0], uint64(max(expiry.Num, 1)), 10), 's')
+	return appendField(mqttwire.AppendHeader(nil, m.QoS, m.Props), jsapi.HdrTTL, ttl)
 }
 
-// forward publishes to a stream, whose answer comes to the device. The message waits in scratch if that has room.
-func (c *conn) forward(prefix string, subj []byte, kind byte, n uint64, header, payload []byte) {
-	limit := len(prefix) + len(subj) + len(header) + len(payload) + forwardRoom
-	buf := c.scratch[len(c.scratch):]
-	fits := cap(buf) >= limit
-	if !fits {
-		buf = make([]byte, 0, limit)
-	}
-	buf = append(append(buf, prefix...), subj...)
-	to := buf
-	buf = c.acct.appendReply(buf, c.client.ID(), kind, n)
-	var out wire.Msg
-	buf = out.ComposeBehind(buf, to, buf[len(to):], header, payload)
-	if fits {
-		c.scratch = c.scratch[:min(len(c.scratch)+len(buf), cap(c.scratch))]
-	}
-	c.client.Forward(&out)
+// appendField adds a field to a complete header, in place.
+func appendField(header []byte, name string, value []byte) []byte {
+	header = append(append(header[:len(header)-len("\r\n")], name...), ':')
+	return append(append(header, value...), "\r\n\r\n"...)
 }

@@ -1,183 +1,254 @@
 package mqtt
 
 import (
-	"context"
 	"math"
-	"strconv"
 	"sync"
 
+	"dunlin/internal/core/mqttsession"
 	"dunlin/internal/proto/jsapi"
 	"dunlin/internal/proto/mqttwire"
 	"dunlin/internal/proto/wire"
 )
 
-// retain stores m as the retained message of its subject. An empty one deletes that, and then itself.
-func (c *conn) retain(m *mqttwire.Message, subj []byte) {
-	id := m.ID
-	if m.QoS == 0 {
-		id = 0
-	}
-	c.forward(retainedPrefix, subj, kindRetainedStored, c.acct.retainedStores.add()<<16|uint64(id), retainedHeader(m), m.Payload)
-}
-
-// retainedHeader is the header of m as a retained message.
-func retainedHeader(m *mqttwire.Message) []byte {
-	if len(m.Props) == 0 && len(m.Payload) > 0 {
-		return headerOf(m)
-	}
-	header := mqttwire.AppendHeader(nil, m.QoS, m.Props)
-	seconds := uint32(0)
-	if expiry, ok := m.Props.Get(mqttwire.MessageExpiry); ok {
-		seconds = max(expiry.Num, 1)
-	}
-	if len(m.Payload) == 0 {
-		seconds = 1
-	}
-	if seconds > 0 {
-		header = append(header[:len(header)-2], jsapi.HdrTTL+":"...)
-		header = append(strconv.AppendUint(header, uint64(seconds), 10), "s\r\n\r\n"...)
-	}
-	return header
-}
-
-// storeBarrier counts the retained messages that are being stored. A new subscriber that has come behind them reads when they are there.
-type storeBarrier struct {
-	mu         sync.Mutex
-	sent, done uint64
-	sentAtTick uint64 // sent when stuck was asked last
-	waiting    []func()
-	until      []uint64
-}
-
-func (q *storeBarrier) add() uint64 {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	q.sent++
-	return q.sent
-}
-
-// markStored notes that those up to n are stored.
-func (q *storeBarrier) markStored(n uint64) {
-	q.mu.Lock()
-	q.done = max(q.done, n)
-	ready := 0
-	for ready < len(q.until) && q.until[ready] <= q.done {
-		ready++
-	}
-	run := q.waiting[:ready:ready]
-	q.waiting, q.until = q.waiting[ready:], q.until[ready:]
-	q.mu.Unlock()
-	for _, fn := range run {
-		fn()
-	}
-}
-
-// overdue is how far those got that were sent long ago: an answer may have been lost.
-func (q *storeBarrier) overdue() uint64 {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	old := q.sentAtTick
-	q.sentAtTick = q.sent
-	return old
-}
-
-// afterStored calls fn when all that have been sent are stored.
-func (q *storeBarrier) afterStored(fn func()) {
-	q.mu.Lock()
-	wait := q.done < q.sent
-	if wait {
-		q.waiting, q.until = append(q.waiting, fn), append(q.until, q.sent)
-	}
-	q.mu.Unlock()
-	if !wait {
-		fn()
-	}
-}
-
-// wait returns when all that have been sent are stored, or ctx is done.
-func (q *storeBarrier) wait(ctx context.Context) {
-	done := make(chan struct{})
-	q.afterStored(func() { close(done) })
-	select {
-	case <-done:
-	case <-ctx.Done():
-	}
-}
-
 // retainedBatch is how many retained messages are read at a time.
 const retainedBatch = 500
 
-// scan is how far a subscription with QoS 0 has got its retained messages.
-type scan struct {
-	n      uint64 // tells its answers from those for others; 0 = it does not get any
-	next   uint64 // the first message that it may still get, 0 = there are no more
-	before uint64 // next when tick came last
+// retainedReader sends retained messages to new subscriptions: by a replay with QoS 1 or 2, and by a scan with QoS 0.
+// The lock guards it.
+type retainedReader struct {
+	conn *conn
+	mqttsession.Retained
 }
 
-// sendRetained sends the retained messages to a subscription with QoS 0.
-func (c *conn) sendRetained(at int, s *subscription) {
-	q := c.client.Queue()
+// queueReplays queues a replay for each QoS 1 or 2 subscription among indexes. The reader calls it without the lock.
+func (r *retainedReader) queueReplays(indexes []int) {
+	c, ctx := r.conn, r.conn.client.Context()
+	var list []*mqttsession.Replay
+	for _, at := range indexes {
+		if s := c.subs.list[at]; s != nil && s.QoS > 0 {
+			list = append(list, &mqttsession.Replay{Filter: string(s.Text)})
+		}
+	}
+	if len(list) == 0 {
+		return
+	}
+	stored := make(chan struct{})
+	c.acct.retainedStores.afterStored(func() { close(stored) })
+	_ = wait(ctx, stored) // it only fails at shutdown
+	last, err := c.acct.lastSeq(ctx, retainedStream)
+	if err != nil {
+		c.logError("MQTT client %q may get retained messages twice: %v", err)
+		last = math.MaxUint64
+	} else if last == 0 {
+		return
+	}
+	for _, p := range list {
+		p.UpTo = last
+	}
+	c.queue.Lock()
+	defer c.queue.Unlock()
+	r.Enqueue(list, c.window, c.writer.writePubrel)
+}
+
+// readReplay drops finished replays and requests the next batch. It waits while the session is being stored, because
+// the SUBACK, which must come first, may be waiting for that.
+func (r *retainedReader) readReplay() {
+	c := r.conn
+	for p := r.Current(); p != nil && !c.session.Saving; p = r.Current() {
+		if s := r.subscriptionOf(p); s != nil && !p.Finished() {
+			if free := c.freeWindow(); p.StartRead(free) {
+				r.requestBatch(s, kindReplay, p.Number, p.Next(), min(free, retainedBatch))
+			}
+			return
+		}
+		if r.Pop() {
+			c.session.Changed = true
+		}
+	}
+}
+
+// subscriptionOf returns the subscription that a replay is for, or nil if it has ended.
+func (r *retainedReader) subscriptionOf(p *mqttsession.Replay) *subscription {
+	return r.conn.subs.find(func(s *subscription) bool { return string(s.Text) == p.Filter })
+}
+
+func (r *retainedReader) requestBatch(s *subscription, kind byte, n, from uint64, limit int) {
+	q := batchRequest{Seq: from, Subjects: s.appendSubjects(nil, retainedPrefix), Batch: limit, MaxBytes: readBytesMax}
+	r.conn.requestRead(retainedStream, kind, n, encodeJSON(&q))
+}
+
+// deliverable returns the subject that a retained message was published to, and whether s gets the message.
+func (r *retainedReader) deliverable(m *wire.Msg, s *subscription) (plain []byte, ok bool) {
+	plain = storedSubject(m.Body[:m.Header], retainedPrefix)
+	return plain, len(plain) > 0 && len(m.Body) > m.Header && !s.hides(plain) && r.conn.client.MayReceive(plain)
+}
+
+// handleReplayRead handles a message for the replay with number n, or the end of a batch.
+func (r *retainedReader) handleReplayRead(n uint64, m *wire.Msg) (over bool) {
+	p, header := r.Current(), m.Body[:m.Header]
+	if p == nil || p.Number != n {
+		return false
+	}
+	s, seq := r.subscriptionOf(p), seqOf(header)
+	switch {
+	case s != nil && readError(header) != nil: // tick asks again
+	case s == nil || isStatus(header):
+		p.EndRead(hasMore(header))
+		r.readReplay()
+	case p.AdmitRead(seq):
+		over = r.offerMessage(p, s, m, seq)
+	}
+	return over
+}
+
+// offerMessage sends a message of a replay unless it has to wait.
+func (r *retainedReader) offerMessage(p *mqttsession.Replay, s *subscription, m *wire.Msg, seq uint64) (over bool) {
+	plain, ok := r.deliverable(m, s)
+	out := mqttwire.Message{Retain: true}
+	if published, known := mqttwire.PublishedQoS(m.Body[:m.Header]); known {
+		out.QoS = min(published, s.QoS)
+	}
+	if !ok || out.QoS == 0 {
+		p.Skip(seq)
+	} else {
+		verdict := p.Offer(seq)
+		out.ID, out.Dup = p.PacketID(seq), verdict == mqttsession.Resend
+		ok = verdict == mqttsession.Send || out.Dup
+	}
+	if !ok {
+		return false
+	}
+	sent, _, over := r.conn.writer.writeMessage(m, plain, s, &out)
+	if !sent && out.QoS > 0 { // it can never be sent to this client
+		p.Acknowledge(out.ID, mqttsession.Done)
+	}
+	return over
+}
+
+// handleAck handles the client's acknowledgement of a retained message. It returns false if id is not open.
+func (r *retainedReader) handleAck(id uint16, to mqttsession.State) (known bool) {
+	if p := r.Current(); p != nil {
+		known = p.Acknowledge(id, to)
+	}
+	if to == mqttsession.Done {
+		r.readReplay()
+	}
+	return known
+}
+
+// startScan starts the scan for the subscription s at an index. The reader calls it without the lock.
+func (r *retainedReader) startScan(at int, s *subscription) {
+	q := r.conn.queue
 	q.Lock()
-	c.passCount++
-	s.scan = scan{n: c.passCount, next: 1}
+	s.scan = r.NewScan()
 	q.Unlock()
-	c.acct.retainedStores.afterStored(func() {
+	r.conn.acct.retainedStores.afterStored(func() {
 		q.Lock()
 		defer q.Unlock()
-		c.readRetained(at, s)
+		r.readScan(at, s)
 	})
 }
 
-// readRetained asks for the next ones. Under the queue's lock.
-func (c *conn) readRetained(at int, s *subscription) {
-	if last, ok := c.acct.service.options.Last(c.acct.account.Name, retainedStream); ok && last < s.scan.next {
-		s.scan.next = 0
+// readScan requests the next batch of a scan, unless the stream is known to have no more.
+func (r *retainedReader) readScan(at int, s *subscription) {
+	a := r.conn.acct
+	if last, ok := a.service.options.Last(a.account.Name, retainedStream); ok && last < s.scan.Next {
+		s.scan.Next = 0
 		return
 	}
-	c.ask(retainedStream, kindScan, s.scan.n<<32|uint64(at), s.retainedRequest(s.scan.next, retainedBatch))
+	r.requestBatch(s, kindScan, s.scan.Number<<32|uint64(at), s.scan.Next, retainedBatch)
 }
 
-// tickRetained asks again where the stream had no leader, an answer was lost, or with poll may have been. Under the queue's lock.
-func (c *conn) tickRetained(poll bool) {
-	for at, s := range c.subs {
-		if s == nil || s.scan.next == 0 {
-			continue
-		}
-		if poll || s.scan.next == s.scan.before {
-			c.readRetained(at, s)
-		}
-		s.scan.before = s.scan.next
-	}
-}
-
-// retained takes one of them, or the end of those asked for. Under the queue's lock.
-func (c *conn) retained(n uint64, m *wire.Msg) (over bool) {
-	at := int(n & math.MaxUint32)
-	if at >= len(c.subs) || c.subs[at] == nil || c.subs[at].scan.n != n>>32 {
+// handleScanRead handles a message for a scan, or the end of a batch. n has the scan's number and index.
+func (r *retainedReader) handleScanRead(n uint64, m *wire.Msg) (over bool) {
+	at, list := int(n&math.MaxUint32), r.conn.subs.list
+	if at >= len(list) || list[at] == nil || list[at].scan.Number != n>>32 {
 		return false
 	}
-	s, header := c.subs[at], m.Body[:m.Header]
-	if readError(header) != nil {
-		s.scan.before = s.scan.next // tick asks again
-		return false
-	}
-	if isStatus(header) {
-		next := leadingNumber(wire.Field(header, jsapi.HdrLastSeq)) + 1
-		if leadingNumber(wire.Field(header, jsapi.HdrNumPending)) == 0 {
-			s.scan.next = 0
-		} else if next >= s.scan.next { // else they were asked for twice
-			s.scan.next = next
-			c.readRetained(at, s)
+	s, header := list[at], m.Body[:m.Header]
+	switch {
+	case readError(header) != nil:
+		s.scan.Mark = s.scan.Next // the next tick asks again
+	case isStatus(header):
+		if s.scan.EndRead(leadingNumber(wire.Field(header, jsapi.HdrLastSeq)), hasMore(header)) {
+			r.readScan(at, s)
 		}
-		return false
-	}
-	seq := seqOf(header)
-	if s.scan.next == 0 || seq < s.scan.next {
-		return false // it was asked for twice
-	}
-	s.scan.next = seq + 1
-	if plain, ok := s.retainedSubject(m); ok && c.client.MayReceive(plain) {
-		_, _, over = c.writeMessage(m, plain, s, &mqttwire.Message{Retain: true})
+	case s.scan.AdmitRead(seqOf(header)):
+		if plain, ok := r.deliverable(m, s); ok {
+			_, _, over = r.conn.writer.writeMessage(m, plain, s, &mqttwire.Message{Retain: true})
+		}
 	}
 	return over
+}
+
+// tick repeats requests that have stalled because there was no leader or a response was lost. poll repeats them all.
+func (r *retainedReader) tick(poll bool) {
+	if p := r.Current(); p != nil && p.Tick(poll) {
+		r.readReplay()
+	}
+	for at, s := range r.conn.subs.list {
+		if s != nil && s.scan.Next > 0 {
+			if poll || s.scan.Next == s.scan.Mark {
+				r.readScan(at, s)
+			}
+			s.scan.Mark = s.scan.Next
+		}
+	}
+}
+
+// storeBarrier makes a new subscription wait until the retained messages published before it are stored.
+type storeBarrier struct {
+	mu                       sync.Mutex
+	sent, stored, sentAtTick uint64 // messages are numbered from 1
+	waiters                  []storeWaiter
+}
+
+type storeWaiter struct {
+	until uint64
+	fn    func()
+}
+
+// add returns the number of a message that is about to be sent to the stream.
+func (b *storeBarrier) add() uint64 {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.sent++
+	return b.sent
+}
+
+// markStored records that all messages up to n are stored.
+func (b *storeBarrier) markStored(n uint64) {
+	b.mu.Lock()
+	b.stored = max(b.stored, n)
+	count := 0
+	for count < len(b.waiters) && b.waiters[count].until <= b.stored {
+		count++
+	}
+	ready := b.waiters[:count]
+	b.waiters = b.waiters[count:]
+	b.mu.Unlock()
+	for _, w := range ready {
+		w.fn()
+	}
+}
+
+// tick stops waiting for messages that were sent before the previous tick, since their response may have been lost.
+func (b *storeBarrier) tick() {
+	b.mu.Lock()
+	overdue := b.sentAtTick
+	b.sentAtTick = b.sent
+	b.mu.Unlock()
+	b.markStored(overdue)
+}
+
+// afterStored calls fn once all messages that have been sent so far are stored.
+func (b *storeBarrier) afterStored(fn func()) {
+	b.mu.Lock()
+	if b.stored < b.sent {
+		b.waiters = append(b.waiters, storeWaiter{b.sent, fn})
+		b.mu.Unlock()
+		return
+	}
+	b.mu.Unlock()
+	fn()
 }

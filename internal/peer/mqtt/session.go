@@ -5,114 +5,51 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"time"
 
-	"dunlin/internal/core/sublist"
-	"dunlin/internal/peer/client"
+	"dunlin/internal/core/mqttsession"
 	"dunlin/internal/proto/mqttwire"
-	"dunlin/internal/proto/sysapi"
 )
 
-// Host is what an MQTT client needs of its server.
-type Host interface {
-	client.Host
-	// Service are those of the server's accounts.
-	Service() *Service
-	// Elsewhere is the address of another server for this client, "" unless this one is in lame duck mode. Any goroutine may ask.
-	Elsewhere() string
-}
-
-// IndexHash and IndexKey find the device of a connection.
-func (c *conn) IndexHash() uint32 { return uint32(sublist.Hash([]byte(c.cid))) }
-
-// IndexKey is the number of the connection.
-func (c *conn) IndexKey() string { return c.cid }
-
-// attachConn has d be the one connection of its session. Another one is closed, and has stored the session when take returns.
-func (a *accountState) attachConn(ctx context.Context, c *conn) error {
-	a.mu.Lock()
-	old := a.online[c.key]
-	a.online[c.key] = c
-	a.conns.Insert(c)
-	a.wills.cancel(c.key)
-	a.mu.Unlock()
-	if old == nil {
-		return nil
-	}
-	old.client.Close(sysapi.DuplicateClientID)
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
-	select {
-	case <-old.detached:
-		return nil
-	case <-ctx.Done():
-		return fmt.Errorf("the other connection of this client id does not end: %w", ctx.Err())
-	}
-}
-
-// detachConn notes that d has left its session.
-func (a *accountState) detachConn(c *conn) {
-	counts := c.counted()
-	a.mu.Lock()
-	a.closedCounts.add(&counts)
-	if a.online[c.key] == c {
-		delete(a.online, c.key)
-	}
-	a.conns.Remove(c)
-	a.mu.Unlock()
-	close(c.detached)
-	a.releaseClaim(c)
-}
-
-// Close closes all connections and returns when their sessions are stored.
-func (sv *Service) Close() {
-	sv.mu.Lock()
-	defer sv.mu.Unlock()
-	ctx, cancel := context.WithTimeout(context.Background(), requestTimeout) // the server's own is done
-	defer cancel()
-	for _, acct := range sv.accounts {
-		var list []*conn
-		acct.conns.All(func(c *conn) bool { list = append(list, c); return true })
-		for _, c := range list {
-			c.client.Close(sysapi.ServerShutdown)
-		}
-		for _, c := range list {
-			select {
-			case <-c.detached:
-			case <-ctx.Done():
-			}
-		}
-	}
-}
-
-// Session expiry of MQTT 5.
+// neverExpires is the MQTT 5 session expiry that means for ever.
 const neverExpires = math.MaxUint32
 
-// begin finds the session of the client, or makes one. r is nil for a new one.
-func (c *conn) begin(h *mqttwire.Hello) (r *record, err error) {
+// session loads, stores and ends the session of a connection. Other goroutines use it under the lock.
+type session struct {
+	conn *conn
+	mqttsession.Saves
+	key        string
+	expiry     uint32 // in seconds after the disconnect
+	persistent bool   // the session outlives the connection
+	recorded   bool   // the stream may have a record of the session
+	removed    bool   // an administrator has removed the session
+	resuming   bool   // the subscriptions are being restored
+	claim      claim
+}
+
+// open takes the client's session over from any other connection, and returns its record, or nil for a new session.
+func (s *session) open(h *mqttwire.Hello) (r *mqttsession.Record, err error) {
+	c, ctx := s.conn, s.conn.client.Context()
 	expiry, _ := h.Props.Get(mqttwire.SessionExpiry)
-	c.persistent = expiry.Num > 0 || h.Version == mqttwire.V311 && !h.Clean
-	if c.expiry = expiry.Num; h.Version == mqttwire.V311 {
-		c.expiry = c.host.Service().options.expirySeconds()
+	s.expiry, s.persistent = expiry.Num, expiry.Num > 0
+	if h.Version == mqttwire.V311 {
+		s.expiry, s.persistent = c.host.Service().options.expirySeconds(), !h.Clean
 	}
-	ctx := c.client.Context()
 	acct := c.host.Service().AddAccount(c.client.Account())
-	switch err := acct.prepareStreams(ctx); {
-	case errors.Is(err, errNoStreams):
-		if c.persistent {
+	err = acct.prepareStreams(ctx)
+	if errors.Is(err, errNoStreams) {
+		if s.persistent {
 			return nil, errPersistent
 		}
 		return nil, nil
-	case err != nil:
-		return nil, fmt.Errorf("%w: %w", errUnavailable, err)
-	}
-	c.acct, c.cid, c.detached = acct, fmt.Sprint(c.client.ID()), make(chan struct{})
-	c.key = sessionKey(c.user, c.id)
-	err = acct.attachConn(ctx, c)
-	if err == nil {
-		err = acct.claimSession(ctx, c)
 	}
 	if err == nil {
-		r, err = c.loadRecord(ctx, h.Clean)
+		c.acct, c.cid, s.key = acct, fmt.Sprint(c.client.ID()), mqttsession.Key(c.user, c.id)
+		s.claim = claim{conn: c, done: make(chan struct{})}
+		err = s.claim.acquire(ctx)
+	}
+	if err == nil {
+		r, err = s.loadRecord(ctx, h.Clean)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", errUnavailable, err)
@@ -120,103 +57,171 @@ func (c *conn) begin(h *mqttwire.Hello) (r *record, err error) {
 	return r, nil
 }
 
-// loadRecord returns the session that the client goes on with, nil if it begins a new one.
-func (c *conn) loadRecord(ctx context.Context, clean bool) (*record, error) {
-	r, err := c.acct.findRecord(ctx, c.key)
+// loadRecord returns the record to resume from, or nil. With clean, it deletes the record instead.
+func (s *session) loadRecord(ctx context.Context, clean bool) (*mqttsession.Record, error) {
+	c := s.conn
+	r, err := c.acct.findRecord(ctx, s.key)
 	if err != nil && !clean {
 		return nil, err
 	}
-	last := c.acct.replaceFinal(c.key, nil) // the stream has not taken it, and gets a newer one from this connection
+	unstored := c.acct.replaceFinal(s.key, nil) // this connection will store a newer record
 	if clean {
 		if r != nil {
-			r, err = nil, c.acct.deleteRecord(ctx, c.key)
+			r, err = nil, c.acct.storeMessage(ctx, sessionPrefix+s.key, ttlHeader(1), nil)
 		}
-		c.acct.removeOffline(c.key)
+		c.acct.removeOffline(s.key)
 	}
-	if last == nil && err == nil {
+	if unstored == nil && err == nil {
 		return r, nil
 	}
-	// An earlier session may be stored. A lasting one replaces its record, and a clean one removes it when it ends.
-	q := c.client.Queue()
-	q.Lock()
-	defer q.Unlock()
-	c.recorded = !c.persistent
-	if last != nil {
-		c.acks = last.acks
+	// The stream may still have an old record. A persistent session will replace it; a clean one deletes it at its end.
+	c.queue.Lock()
+	defer c.queue.Unlock()
+	s.recorded = !s.persistent
+	if unstored != nil {
+		c.groups.Acks = unstored.acks
 	}
 	return r, nil
 }
 
-// resume goes on with the session r. The CONNACK stands in the queue already.
-func (c *conn) resume(r *record) {
-	q := c.client.Queue()
-	q.Lock()
-	c.flow.Floor, c.flow.Flights = r.Floor, r.Flights
-	c.flow.Connect(c.window)
-	c.flow.Released(func(id uint16) { c.writePacket(mqttwire.AppendAck(nil, mqttwire.Pubrel, id, 0, c.version)) })
-	c.enterPasses(r.Retained)
-	c.behind = true // messages come in their order, when all subscriptions are there
-	c.recorded = true
-	q.Unlock()
-	c.resuming = true
+// resume restores the session from r. The CONNACK must be in the queue already.
+func (s *session) resume(r *mqttsession.Record) {
+	c := s.conn
+	c.queue.Lock()
+	c.log.Floor, c.log.Flights = r.Floor, r.Flights
+	c.log.Connect(c.window, c.writer.writePubrel)
+	c.retained.Enqueue(r.Retained, c.window, c.writer.writePubrel)
+	c.log.Behind = true // hold messages back until all subscriptions exist, to keep their order
+	s.recorded = true
+	c.queue.Unlock()
+	s.resuming = true
 	for _, f := range r.Filters {
-		c.add(&mqttwire.Filter{Text: []byte(f.Text), QoS: f.QoS, NoLocal: f.NoLocal, RetainAsPublished: f.RetainAsPublished, RetainHandling: 2}, f.ID)
+		c.subs.addFilter(&mqttwire.Filter{
+			Text: []byte(f.Text), QoS: f.QoS, NoLocal: f.NoLocal, RetainAsPublished: f.RetainAsPublished, RetainHandling: 2,
+		}, f.ID)
 	}
-	c.resuming = false
-	c.catchUp()
-	c.goOn(r.Own)
-	q.Lock()
-	c.readPass()
-	q.Unlock()
-	c.acct.removeOffline(c.key)
+	s.resuming = false
+	c.log.catchUp()
+	c.queue.Lock()
+	c.groups.resumeOwned(r.Own)
+	c.retained.readReplay()
+	c.queue.Unlock()
+	c.acct.removeOffline(s.key)
 	if c.acct.clustered() {
-		c.save(nil) // so that other servers know that the client is back
+		s.saveThenSend(nil) // tells other servers that the client is back
 	}
 }
 
-// end stores a persistent session, and lets the next connection have it.
-func (c *conn) end() {
-	if c.acct == nil || c.detached == nil {
+// snapshot returns the session's current record. It shares flights with the cursors, so encode it under the lock.
+func (s *session) snapshot(owned []mqttsession.OwnedFlight) *mqttsession.Record {
+	c := s.conn
+	r := &mqttsession.Record{
+		Format: mqttsession.RecordFormat, Client: c.id, User: c.user,
+		Floor: c.log.Floor, Flights: c.log.Flights, Own: owned, Retained: c.retained.Replays,
+	}
+	for sub := range c.subs.all {
+		r.Filters = append(r.Filters, mqttsession.Filter{
+			Text: string(sub.Text), QoS: sub.QoS, ID: sub.id, NoLocal: sub.NoLocal, RetainAsPublished: sub.RetainAsPublished,
+		})
+	}
+	return r
+}
+
+// ensureRecorded stores a persistent session that has no record yet. Without one, a crash would make the client forget
+// which QoS 2 messages it has published.
+func (s *session) ensureRecorded() error {
+	c := s.conn
+	c.queue.Lock()
+	if !s.persistent || s.recorded {
+		c.queue.Unlock()
+		return nil
+	}
+	s.recorded = true
+	body := encodeJSON(s.snapshot(c.groups.TakeOwnership()))
+	c.queue.Unlock()
+	if err := c.acct.storeMessage(c.client.Context(), sessionPrefix+s.key, nil, body); err != nil {
+		return fmt.Errorf("%w: %w", errUnavailable, err)
+	}
+	return nil
+}
+
+// saveThenSend sends a packet once the session is stored, or at once if the session is not persistent.
+func (s *session) saveThenSend(packet []byte) {
+	if !s.persistent {
+		s.conn.client.Reply(packet)
 		return
 	}
-	defer c.acct.detachConn(c)
-	if c.answers != nil {
-		c.acct.account.Unsubscribe(c.answers)
-		c.acct.account.Tell(false)
+	s.conn.queue.Lock()
+	defer s.conn.queue.Unlock()
+	s.Waiting = append(s.Waiting, packet...)
+	if !s.Saving {
+		s.beginSave()
 	}
-	for _, s := range c.subs {
-		if s != nil {
-			s.member.leaveGroup()
-		}
+}
+
+// beginSave sends the current record to the stream. The caller holds the lock.
+func (s *session) beginSave() {
+	c := s.conn
+	s.Begin()
+	s.recorded = true
+	body := encodeJSON(s.snapshot(c.groups.TakeOwnership()))
+	c.acct.client.Publish(sessionPrefix+s.key, string(c.acct.appendReply(nil, c.client.ID(), kindSessionSaved, 0)), nil, body)
+}
+
+// handleSaved sends what was waiting for the record to be stored. The caller holds the lock.
+func (s *session) handleSaved(ack []byte) (over bool) {
+	c, stored := s.conn, !storeFailed(ack)
+	if stored {
+		c.acct.groupAcks.sendAcks(c.groups.Acks...)
+		c.groups.Acks = nil
 	}
-	q := c.client.Queue()
-	q.Lock()
-	c.persistent = c.persistent && !c.removed
-	own := c.giveBack()
-	ended := c.recorded && !c.persistent
-	acks := c.acks
-	c.acks = nil // an answer to an earlier record does not stand for the last one
-	q.Unlock()
-	if ended { // the client has said so with DISCONNECT, or when it came back
-		if err := c.acct.storeFinal(c.key, &finalRecord{header: ttlHeader(1), acks: acks}); err != nil {
-			c.client.LogError(fmt.Sprintf("MQTT client %q: its session has ended and is not removed yet; trying again: %v", c.id, err))
-		}
+	over = c.writer.writePacket(s.Finish(stored))
+	if len(s.Waiting) > 0 && !c.queue.Closing() { // if it is closing, only end may store a record
+		s.beginSave()
 	}
-	if !c.persistent || c.version == 0 {
+	c.retained.readReplay()
+	return over
+}
+
+// end stores or deletes the session when its connection has closed, and then lets the next connection have it.
+func (s *session) end() {
+	c := s.conn
+	if c.acct == nil {
 		return
 	}
-	q.Lock()
-	from := uint64(0)
-	if c.behind || c.reading || len(c.flow.Flights) > 0 {
-		from = c.flow.Floor + 1
+	defer s.claim.release()
+	c.acct.unsubscribe(c.publisher.replies)
+	for sub := range c.subs.all {
+		sub.member.leaveGroup()
 	}
-	from = firstOwned(own, from)
-	last := &finalRecord{header: ttlHeader(c.lifetime()), body: c.record(true, from, own), acks: acks}
-	q.Unlock()
-	if err := c.acct.storeFinal(c.key, last); err != nil {
-		c.client.LogError(fmt.Sprintf("MQTT client %q: its session is not stored yet; trying again: %v", c.id, err))
+	c.queue.Lock()
+	s.persistent = s.persistent && !s.removed
+	owned, naks := c.groups.Disconnect(s.persistent)
+	c.acct.notifyConsumers(ackNak, naks...)
+	ended := s.recorded && !s.persistent // the client asked for that in its CONNECT or DISCONNECT
+	acks := c.groups.Acks
+	c.groups.Acks = nil // the response to an earlier save must not send them; they belong to the final record
+	c.queue.Unlock()
+	if ended {
+		if err := c.acct.storeFinal(s.key, &finalRecord{header: ttlHeader(1), acks: acks}); err != nil {
+			c.logError("MQTT client %q: its session has ended and is not removed yet; trying again: %v", err)
+		}
 	}
-	if r, err := parseRecord(last.body); err == nil {
-		c.acct.announceOffline(c.key, r, from)
+	if !s.persistent || c.version == 0 {
+		return
 	}
+	c.queue.Lock()
+	r := s.snapshot(owned)
+	r.Away, r.Left = true, time.Now().Unix()
+	r.From = mqttsession.Earliest(c.log.FirstNeeded(), mqttsession.FirstOwned(owned))
+	if s.expiry != neverExpires {
+		r.Expiry = s.expiry
+	}
+	final := &finalRecord{header: ttlHeader(r.Expiry), body: encodeJSON(r), acks: acks}
+	c.queue.Unlock()
+	if err := c.acct.storeFinal(s.key, final); err != nil {
+		c.logError("MQTT client %q: its session is not stored yet; trying again: %v", err)
+	}
+	c.acct.addOffline(s.key, r, r.From, 0)
+	c.acct.account.Tell(false)
 }

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Counts are messages by their QoS.
+// Counts holds numbers of messages, by QoS.
 type Counts struct{ Received, Sent [3]uint64 }
 
 func (c *Counts) add(d *Counts) {
@@ -15,14 +15,14 @@ func (c *Counts) add(d *Counts) {
 	}
 }
 
-// Stats are what there is to tell of MQTT clients.
+// Stats is the monitoring data of MQTT clients.
 type Stats struct {
 	Connected int // clients
-	Away      int // persistent sessions without their client
+	Away      int // offline persistent sessions
 	Counts
 }
 
-// Stats sums over all accounts with streams.
+// Stats returns the totals of all accounts with streams.
 func (sv *Service) Stats() (all Stats) {
 	sv.mu.Lock()
 	defer sv.mu.Unlock()
@@ -36,12 +36,11 @@ func (sv *Service) Stats() (all Stats) {
 }
 
 func (a *accountState) stats() (s Stats) {
-	a.conns.All(func(c *conn) bool {
+	for c := range a.conns.All {
 		s.Connected++
-		counts := c.counted()
+		counts := c.snapshotCounts()
 		s.add(&counts)
-		return true
-	})
+	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	s.Away = len(a.offline)
@@ -49,29 +48,14 @@ func (a *accountState) stats() (s Stats) {
 	return s
 }
 
-// counted is what the connection has received and sent.
-func (c *conn) counted() Counts {
-	q := c.client.Queue()
-	q.Lock()
-	defer q.Unlock()
-	return c.counts
+// snapshotCounts returns what the connection has received and sent.
+func (c *conn) snapshotCounts() Counts {
+	c.queue.Lock()
+	defer c.queue.Unlock()
+	return c.writer.counts
 }
 
-// countReceived publishes what the reader has counted in this batch.
-func (c *conn) countReceived() {
-	if c.received == ([3]uint32{}) {
-		return
-	}
-	q := c.client.Queue()
-	q.Lock()
-	for qos, n := range c.received {
-		c.counts.Received[qos] += uint64(n)
-	}
-	q.Unlock()
-	c.received = [3]uint32{}
-}
-
-// publishStats publishes the figures of the account under the topics that mosquitto has for them, if somebody listens.
+// publishStats publishes the account's metrics on mosquitto's topics, if they have subscribers.
 func (a *accountState) publishStats(stored uint64) {
 	o := &a.service.options
 	s := a.stats()

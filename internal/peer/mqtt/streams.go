@@ -1,34 +1,51 @@
 package mqtt
 
 import (
+	"bytes"
+	"context"
+	"errors"
 	"fmt"
 	"time"
 
 	"dunlin/internal/proto/jsapi"
 )
 
-// The streams of an account that has MQTT clients, with nats-server's names. Each subject of the last two has one message.
+// The streams of an account with MQTT clients, named as in nats-server. The last two keep one message per subject.
 const (
-	messagesStream = "$MQTT_msgs"  // with QoS 1 and 2, as long as a session may need them
+	messagesStream = "$MQTT_msgs"  // the log: QoS 1 and 2 messages, as long as a session may need them
 	retainedStream = "$MQTT_rmsgs" // retained messages
-	SessionsStream = "$MQTT_sess"  // persistent sessions, and the first half of what is published with QoS 2
+	SessionsStream = "$MQTT_sess"  // persistent sessions and unreleased QoS 2 messages
 )
 
-// Subjects. What follows them is the subject of the message, or a key of the session.
+// Subject prefixes, and what follows them.
 const (
-	logPrefix       = "$MQTT.msgs."
-	republishPrefix = "$MQTT.sub." // what messagesStream has stored is published again here
-	retainedPrefix  = "$MQTT.rmsgs."
-	sessionPrefix   = "$MQTT.sess."
-	qos2Prefix      = "$MQTT.qos2.in."
-	responsePrefix  = "$MQTT.to."
-	pullPrefix      = "$MQTT.pull."
+	logPrefix       = "$MQTT.msgs."    // the subject of a message for the log
+	republishPrefix = "$MQTT.sub."     // the subject of a message that the log has stored
+	retainedPrefix  = "$MQTT.rmsgs."   // the subject of a retained message
+	sessionPrefix   = "$MQTT.sess."    // a session key
+	qos2Prefix      = "$MQTT.qos2.in." // a session key and a packet ID
+	responsePrefix  = "$MQTT.to."      // see appendReply
+	replyPrefix     = "$MQTT.reply."   // see replySink
+	pullPrefix      = "$MQTT.pull."    // a server, a connection and a consumer
+	takeoverPrefix  = "$MQTT.take."    // a session key; see claim
+	floorPrefix     = "$MQTT.needs."   // a server; the payload is the first sequence that the server needs
+
+	apiPrefix       = "$JS.API."
+	directGetPrefix = apiPrefix + "DIRECT.GET."              // a stream
+	lastInSessions  = directGetPrefix + SessionsStream + "." // the subject whose message is requested
 )
 
-// duplicateWindow is for how long a message with QoS 2 is recognised that a client publishes again after a crash.
-const duplicateWindow = time.Hour
+// reservedTopics is the prefix of the server's own topics. A client could use them to bypass its permissions.
+const reservedTopics = "$MQTT/"
 
-// streamConfigs are the configurations of the three.
+func isReserved(topic []byte) bool { return bytes.HasPrefix(topic, []byte(reservedTopics)) }
+
+const (
+	duplicateWindow = time.Hour // how long a QoS 2 message that is repeated after a crash is recognised
+	createTries     = 3         // attempts to create a stream when there is no response
+)
+
+// streamConfigs returns the configurations of the three streams.
 func streamConfigs(replicas int) []jsapi.StreamConfig {
 	base := jsapi.StreamConfig{
 		Storage: jsapi.FileStorage, Retention: jsapi.RetainLimits, Replicas: max(replicas, 1), AllowDirect: true,
@@ -43,16 +60,65 @@ func streamConfigs(replicas int) []jsapi.StreamConfig {
 	return []jsapi.StreamConfig{messages, retained, sessions}
 }
 
-// batchRequest asks for the messages from seq on that any of subjects matches.
-type batchRequest struct {
-	Seq      uint64   `json:"seq"`
-	Subjects []string `json:"next_by_subjects"`
-	Batch    int      `json:"batch"`
-	MaxBytes int      `json:"max_bytes"`
+// prepareStreams creates the streams and loads the sessions, once. The account's first client waits for it.
+func (a *accountState) prepareStreams(ctx context.Context) error {
+	if a.prepared.Load() {
+		return nil
+	}
+	a.prepareMu.Lock()
+	defer a.prepareMu.Unlock()
+	if a.prepared.Load() {
+		return nil
+	}
+	replicas := a.service.options.Replicas
+	if replicas == 0 && a.clustered() {
+		replicas = 3
+	}
+	for _, c := range streamConfigs(replicas) {
+		err := a.createStream(ctx, &c)
+		if a.service.options.Replicas == 0 && c.Replicas > 1 && errors.As(err, new(*jsapi.Error)) {
+			c.Replicas = 1 // the cluster has too few servers
+			err = a.createStream(ctx, &c)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	if err := a.loadSessions(ctx); err != nil {
+		return err
+	}
+	a.prepared.Store(true)
+	a.service.group.Go("mqtt-cleaner", a.cleaner.run)
+	return nil
 }
 
-func directGetSubject(stream string) string { return "$JS.API.DIRECT.GET." + stream }
+// createStream creates a stream. An existing stream keeps its configuration, which an operator may have changed.
+func (a *accountState) createStream(ctx context.Context, c *jsapi.StreamConfig) (err error) {
+	var got struct{ Error *jsapi.Error }
+	for range createTries { // a cluster may have no leader yet
+		if err = a.callAPI(ctx, "STREAM.CREATE."+c.Name, encodeJSON(c), &got); !errors.Is(err, context.DeadlineExceeded) {
+			break
+		}
+	}
+	switch {
+	case err != nil || got.Error == nil:
+		return err
+	case errors.Is(got.Error, jsapi.ErrNotEnabledForAccount), errors.Is(got.Error, jsapi.ErrNotEnabled):
+		return errNoStreams
+	case errors.Is(got.Error, jsapi.ErrStreamNameExist):
+		return a.checkStream(ctx, c)
+	}
+	return fmt.Errorf("stream %s: %w", c.Name, got.Error)
+}
 
-func lastGetSubject(stream, subj string) string {
-	return fmt.Sprintf("$JS.API.DIRECT.GET.%s.%s", stream, subj)
+// checkStream refuses an existing stream that lacks the settings this package needs, such as one from nats-server.
+func (a *accountState) checkStream(ctx context.Context, want *jsapi.StreamConfig) error {
+	var got struct{ Config jsapi.StreamConfig }
+	if err := a.callAPI(ctx, "STREAM.INFO."+want.Name, nil, &got); err != nil {
+		return err
+	}
+	if c := &got.Config; !c.AllowDirect || want.Republish != nil && c.Republish == nil || want.MaxMsgsPer != c.MaxMsgsPer {
+		return fmt.Errorf("the stream %s is not one of Dunlin; remove it, and it is created anew", want.Name)
+	}
+	return nil
 }

@@ -2,251 +2,295 @@ package mqtt
 
 import (
 	"bytes"
-	"fmt"
 	"strconv"
+	"strings"
 
+	"dunlin/internal/core/mqttsession"
 	"dunlin/internal/proto/mqttwire"
+	"dunlin/internal/proto/subject"
 	"dunlin/internal/proto/wire"
 )
 
-// subscription is one filter of the client. It is one or two subscriptions on the NATS side: a/# also matches a.
-// Their sids are its index, and the same with parentMark. With more than QoS 0 there are as many for what the log has stored, with storedMark.
+// subscription is one filter of the client. It has up to four NATS subscriptions, whose sids are its index and marks.
 type subscription struct {
 	mqttwire.Filter
-	subj   string // on the NATS side
-	id     uint32
-	parent bool // there are two
-	shared bool
-	member *member // of the group with more than QoS 0
-	since  uint64  // what the log had before is not for it
-	scan   scan
-	// leadingWildcard: the first level is a wildcard, which does not match topics that begin with $.
+	subj            string // the filter as a NATS subject
+	id              uint32 // the MQTT 5 subscription identifier
+	parent          bool   // the filter also matches the level above its wildcard, as a/# matches a
 	leadingWildcard bool
+	shared          bool
+	member          *member // set if the subscription is shared and has QoS 1 or 2
+	since           uint64  // messages of the log up to this sequence are older than the subscription
+	scan            mqttsession.Scan
 }
 
-// readsLog reports whether the client gets messages of the log by itself, and not as a member of a group.
-func (s *subscription) readsLog() bool { return s != nil && s.QoS > 0 && !s.shared }
-
-// Marks in a sid, behind the index.
+// Marks after the index in a sid.
 const (
-	parentMark = '^'
-	storedMark = 's'
+	parentMark = '^' // for the level above the wildcard
+	storedMark = 's' // for what the log republishes, with QoS 1 or 2
 )
 
-// subscribe handles SUBSCRIBE.
-func (c *conn) subscribe(p mqttwire.Packet) error {
+// readsLog reports whether the client gets messages of the log directly, rather than through a group. s may be nil.
+func (s *subscription) readsLog() bool { return s != nil && s.QoS > 0 && !s.shared }
+
+// awaitsLogCopy reports whether the client gets the stored copy of m instead of m itself.
+func (s *subscription) awaitsLogCopy(m *wire.Msg) bool {
+	if s.QoS == 0 {
+		return false
+	}
+	qos, _ := mqttwire.PublishedQoS(m.Body[:m.Header])
+	return qos > 0
+}
+
+// logQoS returns the QoS with which a message of the log is sent.
+func (s *subscription) logQoS(m *wire.Msg) byte {
+	if published, ok := mqttwire.PublishedQoS(m.Body[:m.Header]); ok {
+		return min(s.QoS, max(published, 1))
+	}
+	return s.QoS
+}
+
+// hides reports whether plain begins with $, which a leading wildcard does not match.
+func (s *subscription) hides(plain []byte) bool { return s.leadingWildcard && plain[0] == '$' }
+
+func (s *subscription) matches(plain []byte) bool {
+	return subject.Matches(plain, s.subj) || s.parent && string(plain) == strings.TrimSuffix(s.subj, ".>")
+}
+
+// appendSubjects appends the one or two subjects that the filter has in a stream.
+func (s *subscription) appendSubjects(list []string, prefix string) []string {
+	list = append(list, prefix+s.subj)
+	if s.parent {
+		list = append(list, prefix+strings.TrimSuffix(s.subj, ".>"))
+	}
+	return list
+}
+
+// parseFilter returns the subscription for a filter, its group's name if it is shared, and any code of refusal.
+func parseFilter(text []byte) (s subscription, group []byte, code byte) {
+	group, rest, err := mqttwire.Share(text)
+	if err != nil {
+		return s, nil, mqttwire.CodeFilterInvalid
+	}
+	subj, parent, err := mqttwire.AppendFilter(nil, rest)
+	if err != nil {
+		return s, nil, mqttwire.CodeFilterInvalid
+	}
+	if isReserved(rest) {
+		code = mqttwire.CodeNotAuthorized
+	}
+	s.subj, s.parent, s.shared = string(subj), parent, group != nil
+	s.leadingWildcard = subj[0] == '*' || subj[0] == '>'
+	return s, group, code
+}
+
+// subscriptions is a client's table of filters. Only the reader changes it, and holds the lock for list and logged.
+type subscriptions struct {
+	conn    *conn
+	list    []*subscription // nil at free indexes
+	logged  int             // how many read the log
+	indexes map[string]int  // by filter
+	free    []int
+	codes   []byte // buffer for SUBACK and UNSUBACK
+}
+
+// all iterates over the subscriptions.
+func (t *subscriptions) all(yield func(*subscription) bool) {
+	for _, s := range t.list {
+		if s != nil && !yield(s) {
+			return
+		}
+	}
+}
+
+// find returns the first subscription that match accepts, or nil.
+func (t *subscriptions) find(match func(*subscription) bool) *subscription {
+	for s := range t.all {
+		if match(s) {
+			return s
+		}
+	}
+	return nil
+}
+
+// findSid returns the subscription for a sid, or nil if it has ended, and whether the sid has storedMark.
+func (t *subscriptions) findSid(sid string) (sub *subscription, fromLog bool) {
+	at := 0
+	for _, char := range []byte(sid) {
+		if char <= '9' {
+			at = at*10 + int(char-'0')
+		} else if char == storedMark {
+			fromLog = true
+		}
+	}
+	if at >= len(t.list) {
+		return nil, false
+	}
+	return t.list[at], fromLog
+}
+
+// bestMatch returns the subscription with the highest QoS that wants a message of the log, or nil.
+func (t *subscriptions) bestMatch(plain []byte, seq uint64) (best *subscription) {
+	for _, s := range t.list {
+		if s.readsLog() && seq > s.since && (best == nil || s.QoS > best.QoS) && !s.hides(plain) && s.matches(plain) {
+			best = s
+		}
+	}
+	return best
+}
+
+func (t *subscriptions) handleSubscribe(p mqttwire.Packet) error {
+	c := t.conn
 	var r mqttwire.Request
 	if err := r.Parse(p, c.version); err != nil {
 		return err
 	}
-	c.granted = c.granted[:0]
-	var retained []int
+	t.codes = t.codes[:0]
+	var retained []int // indexes of the subscriptions that get retained messages
 	for f := (mqttwire.Filter{}); r.Next(&f); {
-		_, known := c.filters[string(f.Text)]
-		code := c.add(&f, r.SubscriptionID)
-		c.granted = append(c.granted, code)
+		_, known := t.indexes[string(f.Text)]
+		code := t.addFilter(&f, r.SubscriptionID)
+		t.codes = append(t.codes, code)
 		if code > 2 || c.acct == nil || f.RetainHandling == 2 || f.RetainHandling == 1 && known {
 			continue
 		}
-		if at := c.filters[string(f.Text)]; !c.subs[at].shared {
+		if at := t.indexes[string(f.Text)]; !t.list[at].shared {
 			retained = append(retained, at)
 		}
 	}
 	c.client.Settle()
-	if c.stored > 0 && c.acct.clustered() {
-		c.catchUp()
+	if t.logged > 0 && c.acct.clustered() {
+		c.log.catchUp()
 	}
-	passes := c.newPasses(retained)
-	q := c.client.Queue()
-	q.Lock()
-	c.enterPasses(passes)
-	q.Unlock()
-	c.save(mqttwire.AppendSuback(nil, mqttwire.Suback, r.ID, c.granted, c.version))
+	c.retained.queueReplays(retained)
+	c.session.saveThenSend(mqttwire.AppendSuback(nil, mqttwire.Suback, r.ID, t.codes, c.version))
 	for _, at := range retained {
-		if s := c.subs[at]; s != nil && s.QoS == 0 { // nil: the same packet has it again, and that was refused
-			c.sendRetained(at, s)
+		if s := t.list[at]; s != nil && s.QoS == 0 { // nil if the packet repeats the filter and that was refused
+			c.retained.startScan(at, s)
 		}
 	}
-	q.Lock()
-	c.readPass()
-	q.Unlock()
+	c.queue.Lock()
+	c.retained.readReplay()
+	c.queue.Unlock()
 	return nil
 }
 
-// add subscribes to one filter and returns the code for it.
-func (c *conn) add(f *mqttwire.Filter, id uint32) (code byte) {
-	group, text, err := mqttwire.Share(f.Text)
-	if err != nil {
-		return mqttwire.CodeFilterInvalid
+// addFilter adds or replaces a subscription, and returns its code for the SUBACK.
+func (t *subscriptions) addFilter(f *mqttwire.Filter, id uint32) byte {
+	c := t.conn
+	s, group, code := parseFilter(f.Text)
+	if code != mqttwire.CodeSuccess {
+		return code
 	}
-	subj, parent, err := mqttwire.AppendFilter(nil, text)
-	if err != nil {
-		return mqttwire.CodeFilterInvalid
-	}
-	if isReserved(text) {
-		return mqttwire.CodeNotAuthorized
-	}
-	s := &subscription{Filter: *f, subj: string(subj), id: id, parent: parent, leadingWildcard: subj[0] == '*' || subj[0] == '>', shared: group != nil}
+	s.Filter, s.id = *f, id
 	s.Text = bytes.Clone(f.Text)
 	if c.acct == nil {
 		s.QoS = 0
 	}
-	at, known := c.filters[string(f.Text)]
-	if !known {
-		at = len(c.subs)
-		if n := len(c.free); n > 0 {
-			at, c.free = c.free[n-1], c.free[:n-1]
-		}
-	}
-	logged := known && c.subs[at].QoS > 0
+	at, known := t.indexes[string(f.Text)]
+	hadQoS := known && t.list[at].QoS > 0
 	if known {
-		s.member = c.subs[at].member
+		s.member = t.list[at].member
+	} else if n := len(t.free); n > 0 {
+		at, t.free = t.free[n-1], t.free[:n-1]
+	} else {
+		at = len(t.list)
 	}
-	if s.readsLog() && !logged {
-		s.since = c.skip()
+	if s.readsLog() && !hadQoS {
+		s.since = c.log.skipExisting()
 	}
-	c.set(at, s)
+	t.setIndex(at, &s)
 	refusal := ""
 	if !known {
-		refusal = c.enter(at, subj, queueOf(group), parent, nil)
+		// Spaces are escaped as in subjects. Between servers, one would end the group's name and break the route.
+		refusal = t.subscribeNATS(at, "", bytes.ReplaceAll(group, []byte(" "), []byte("/_")), nil)
 	}
-	if refusal == "" && s.QoS > 0 && !logged {
-		refusal = c.enter(at, append([]byte(republishPrefix), subj...), nil, parent, []byte{storedMark})
+	if refusal == "" && s.QoS > 0 && !hadQoS {
+		refusal = t.subscribeNATS(at, republishPrefix, nil, []byte{storedMark})
 	}
 	if refusal == "" && s.shared && s.QoS > 0 && s.member == nil {
-		if refusal = c.join(s); refusal != "" {
-			c.client.LogError(fmt.Sprintf("MQTT client %q cannot join the group of %q: %s", c.id, f.Text, refusal))
+		if err := c.groups.joinGroup(&s); err != nil {
+			refusal = err.Error()
+			c.logError("MQTT client %q cannot join the group of %q: %s", s.Text, refusal)
 		}
 	}
 	if refusal != "" {
-		c.leave(at, parent)
-		c.set(at, nil)
-		delete(c.filters, string(f.Text)) // there, if it was known
+		t.removeIndex(at)
 		if refusal == wire.TextMaxSubs {
 			return mqttwire.CodeQuotaExceeded
 		}
 		return mqttwire.CodeNotAuthorized
 	}
-	if c.filters == nil {
-		c.filters = make(map[string]int)
+	if t.indexes == nil {
+		t.indexes = make(map[string]int)
 	}
-	c.filters[string(f.Text)] = at
+	t.indexes[string(f.Text)] = at
 	return s.QoS
 }
 
-// queueOf is the queue group of a shared subscription. Its name has a blank as subjects do: in the protocol between servers,
-// that would end the name, and with it the connection of the two.
-func queueOf(group []byte) []byte { return bytes.ReplaceAll(group, []byte(" "), []byte("/_")) }
-
-// enter subscribes to subj, and with parent to the level above it.
-func (c *conn) enter(at int, subj, group []byte, parent bool, mark []byte) (refusal string) {
-	sid := append(strconv.AppendInt(nil, int64(at), 10), mark...)
-	refusal = c.client.Subscribe(subj, group, sid)
-	if refusal == "" && parent {
-		refusal = c.client.Subscribe(mqttwire.Parent(subj), group, append(sid, parentMark))
+// subscribeNATS creates the one or two NATS subscriptions below prefix for the filter at an index.
+func (t *subscriptions) subscribeNATS(at int, prefix string, group, mark []byte) (refusal string) {
+	s, sid := t.list[at], append(strconv.AppendInt(nil, int64(at), 10), mark...)
+	subj := []byte(prefix + s.subj)
+	refusal = t.conn.client.Subscribe(subj, group, sid)
+	if refusal == "" && s.parent {
+		refusal = t.conn.client.Subscribe(mqttwire.Parent(subj), group, append(sid, parentMark))
 	}
 	return refusal
 }
 
-// join makes the client a member of the group of s, whose messages have more than QoS 0.
-func (c *conn) join(s *subscription) (refusal string) {
-	m, err := c.acct.joinGroup(c.client.Context(), c, s)
-	if err != nil {
-		return err.Error()
-	}
-	q := c.client.Queue()
-	q.Lock()
-	s.member = m
-	m.pull()
-	q.Unlock()
-	return ""
-}
-
-// leave ends all that enter and join have begun.
-func (c *conn) leave(at int, parent bool) {
-	c.subs[at].member.leaveGroup()
+// removeIndex ends the subscription at an index, with its NATS subscriptions and its membership in a group.
+func (t *subscriptions) removeIndex(at int) {
+	s := t.list[at]
+	s.member.leaveGroup()
 	for _, mark := range [][]byte{nil, {storedMark}} {
 		sid := append(strconv.AppendInt(nil, int64(at), 10), mark...)
-		c.client.Unsubscribe(sid)
-		if parent {
-			c.client.Unsubscribe(append(sid, parentMark))
+		t.conn.client.Unsubscribe(sid)
+		if s.parent {
+			t.conn.client.Unsubscribe(append(sid, parentMark))
 		}
 	}
+	t.setIndex(at, nil)
+	t.free = append(t.free, at)
+	delete(t.indexes, string(s.Text))
 }
 
-// skip passes over what the log has before a new subscription to it, and returns the last message of that.
-func (c *conn) skip() (last uint64) {
-	if !c.persistent && !c.acct.clustered() || c.resuming {
-		return 0 // it does not look back, or has been there before
+// setIndex puts s, which may be nil, at an existing index or at the end of the list.
+func (t *subscriptions) setIndex(at int, s *subscription) {
+	t.conn.queue.Lock()
+	defer t.conn.queue.Unlock()
+	if at == len(t.list) {
+		t.list = append(t.list, nil)
 	}
-	last, err := c.acct.lastSeq(c.client.Context(), messagesStream)
-	if err != nil {
-		c.client.LogError(fmt.Sprintf("MQTT client %q may get older messages: %v", c.id, err))
-		return 0
-	}
-	if c.stored == 0 {
-		q := c.client.Queue()
-		q.Lock()
-		c.flow.Skip(last)
-		q.Unlock()
-	}
-	return last
-}
-
-// catchUp reads the log once. The server that decides about it has learnt of the subscriptions by then, so that from there on messages come by
-// themselves.
-func (c *conn) catchUp() {
-	c.client.Settle()
-	q := c.client.Queue()
-	q.Lock()
-	defer q.Unlock()
-	c.behind = c.stored > 0
-	c.read()
-}
-
-// set puts s at an index, which may be the next one; nil frees it.
-func (c *conn) set(at int, s *subscription) {
-	c.client.Queue().Lock()
-	defer c.client.Queue().Unlock()
-	if at == len(c.subs) {
-		c.subs = append(c.subs, nil)
-	}
-	if old := c.subs[at]; old.readsLog() {
-		c.stored--
+	if t.list[at].readsLog() {
+		t.logged--
 	}
 	if s.readsLog() {
-		c.stored++
+		t.logged++
 	}
-	c.subs[at] = s
-	if s == nil {
-		c.free = append(c.free, at)
-	}
+	t.list[at] = s
 }
 
-// unsubscribe handles UNSUBSCRIBE.
-func (c *conn) unsubscribe(p mqttwire.Packet) error {
+func (t *subscriptions) handleUnsubscribe(p mqttwire.Packet) error {
+	c := t.conn
 	var r mqttwire.Request
 	if err := r.Parse(p, c.version); err != nil {
 		return err
 	}
-	c.client.Settle() // what the client itself has published before is for it, too
-	c.granted = c.granted[:0]
+	c.client.Settle() // the client still gets what it published before this packet
+	t.codes = t.codes[:0]
 	for f := (mqttwire.Filter{}); r.Next(&f); {
-		at, ok := c.filters[string(f.Text)]
-		if !ok {
-			c.granted = append(c.granted, mqttwire.CodeNoSubscription)
-			continue
+		code := byte(mqttwire.CodeNoSubscription)
+		if at, ok := t.indexes[string(f.Text)]; ok {
+			t.removeIndex(at)
+			code = mqttwire.CodeSuccess
 		}
-		c.leave(at, c.subs[at].parent)
-		c.set(at, nil)
-		delete(c.filters, string(f.Text))
-		c.granted = append(c.granted, mqttwire.CodeSuccess)
+		t.codes = append(t.codes, code)
 	}
-	q := c.client.Queue()
-	q.Lock()
-	c.dropPasses()
-	q.Unlock()
+	c.queue.Lock()
+	c.retained.Prune(func(filter string) bool { _, ok := t.indexes[filter]; return ok })
+	c.queue.Unlock()
 	c.client.Settle()
-	c.save(mqttwire.AppendSuback(nil, mqttwire.Unsuback, r.ID, c.granted, c.version))
+	c.session.saveThenSend(mqttwire.AppendSuback(nil, mqttwire.Unsuback, r.ID, t.codes, c.version))
 	return nil
 }

@@ -3,162 +3,114 @@ package mqtt
 import (
 	"context"
 	"errors"
-	"strconv"
-	"strings"
-	"time"
+	"fmt"
 
 	"dunlin/internal/core/sublist"
-	"dunlin/internal/engine/local"
 	"dunlin/internal/proto/sysapi"
 	"dunlin/internal/proto/wire"
 )
 
-// What the servers of a cluster tell each other about an account. A connected client has a subscription to taking and its
-// session's key, by which another server takes it over. Records of sessions go to all servers. needing is followed by the
-// name of a server, and says from which message on its connected clients need the log.
-const (
-	takeoverPrefix = "$MQTT.take."
-	floorPrefix    = "$MQTT.needs."
-)
-
-// clustered reports whether clients of the account can be connected to other servers.
-func (a *accountState) clustered() bool { return a.account.Servers != nil }
-
-// watchServers learns what other servers tell.
-func (a *accountState) watchServers() {
-	a.client.NoEcho = true
-	a.client.Subscribe(sessionPrefix+"*", "", func(m *local.Msg) {
-		a.sharedStore.Store(true)
-		r, err := parseRecord(m.Payload)
-		if err != nil {
-			return // load complains
-		}
-		key := m.Subject[len(sessionPrefix):]
-		a.dropFinal(key)
-		if r != nil && r.Away {
-			a.announceOffline(key, r, r.From)
-		} else {
-			a.removeOffline(key)
-			a.mu.Lock()
-			a.wills.cancel(key)
-			a.mu.Unlock()
-		}
-	})
-	if !a.clustered() {
-		return // who has stored this is behind a leaf node
-	}
-	a.client.Subscribe("$JS.EVENT.ADVISORY.STREAM.LEADER_ELECTED."+messagesStream, "", func(*local.Msg) {
-		select {
-		case a.elected <- struct{}{}:
-		default:
-		}
-	})
-	a.client.Subscribe(floorPrefix+"*", "", func(m *local.Msg) {
-		n, err := strconv.ParseUint(string(m.Payload), 10, 64)
-		if err != nil {
-			return
-		}
-		a.mu.Lock()
-		defer a.mu.Unlock()
-		a.remoteFloors[m.Subject[len(floorPrefix):]] = remoteFloor{n, time.Now()}
-	})
-}
-
-// remoteFloor is what another server has told last.
-type remoteFloor struct {
-	first uint64
-	at    time.Time
-}
-
-// exchangeFloors tells other servers what is needed here, and returns what they need. Only one of them cleans.
-func (a *accountState) exchangeFloors(here uint64) (first uint64, cleans bool) {
-	first, cleans = here, true
-	if !a.clustered() {
-		return first, cleans
-	}
-	a.client.Publish(floorPrefix+a.service.server, "", nil, strconv.AppendUint(nil, here, 10))
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	for name, n := range a.remoteFloors {
-		if time.Since(n.at) > 3*tickInterval {
-			delete(a.remoteFloors, name) // its connections have ended with it
-			continue
-		}
-		first = min(first, n.first)
-		cleans = cleans && strings.Compare(a.service.server, name) < 0
-	}
-	return first, cleans
-}
-
-// claim is the subscription by which another server takes a session over.
-type claim struct {
-	acct *accountState
-	conn *conn
-}
-
-// Deliver implements sublist.Sink: the connection ends, and the server that has asked is answered when the session is stored.
-func (c *claim) Deliver(run []wire.Msg, _ *sublist.Sub, _ *sublist.Batch) int {
-	for i := range run {
-		reply := string(run[i].Reply)
-		c.acct.mu.Lock()
-		ended := c.conn.released
-		if !ended {
-			c.conn.takers = append(c.conn.takers, reply)
-		}
-		c.acct.mu.Unlock()
-		if ended {
-			c.acct.client.Publish(reply, "", nil, nil)
-		}
-	}
-	c.conn.client.Close(sysapi.DuplicateClientID)
-	return len(run)
-}
-
-// takeoverTries is how often another server is asked for a session.
+// takeoverTries is how often another server is asked to give up a session.
 const takeoverTries = 10
 
-// claimSession has other servers give the session of d up.
-func (a *accountState) claimSession(ctx context.Context, c *conn) error {
-	if !a.clustered() {
-		return nil
-	}
-	if err := a.evictRemote(ctx, c.key); err != nil {
-		return err
-	}
-	c.claimed = sublist.NewSub(&claim{a, c}, []byte(takeoverPrefix+c.key), nil, nil)
-	a.account.Subscribe(c.claimed)
-	a.account.Tell(false)
-	return nil
+// claim makes a connection the only one of its session in the cluster. It subscribes to takeoverPrefix and the
+// session's key, where other servers ask for the session.
+type claim struct {
+	conn *conn
+	sub  *sublist.Sub  // nil outside a cluster
+	done chan struct{} // closed when another connection may have the session
+
+	// Guarded by accountState.mu.
+	waiting  []string // reply subjects of the servers that have asked
+	released bool     // further requests are answered at once
 }
 
-// evictRemote returns when no other server has a connection of that session.
-func (a *accountState) evictRemote(ctx context.Context, key string) error {
-	for try := 0; a.clustered() && a.client.Wanted(takeoverPrefix+key); try++ {
-		// Nobody answers where the connection has ended, and the news of that is on its way.
-		one, cancel := context.WithTimeout(ctx, requestTimeout/takeoverTries)
-		_, err := a.request(one, takeoverPrefix+key, nil, nil)
-		cancel()
-		if err == nil {
-			break
+// acquire closes any other connection of the session, and returns when that connection has stored the session.
+func (cl *claim) acquire(ctx context.Context) error {
+	c, a, key := cl.conn, cl.conn.acct, cl.conn.session.key
+	a.mu.Lock()
+	old := a.online[key]
+	a.online[key] = c
+	a.conns.Insert(c)
+	a.wills.cancel(key)
+	a.mu.Unlock()
+	if old != nil {
+		if err := old.session.claim.evict(ctx, sysapi.DuplicateClientID); err != nil {
+			return fmt.Errorf("the other connection of this client id does not end: %w", err)
 		}
-		if try == takeoverTries || !errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, errNoStreams) {
+	}
+	err := a.evictRemote(ctx, key)
+	if err == nil && a.clustered() {
+		cl.sub = a.subscribe(cl, takeoverPrefix+key)
+	}
+	return err
+}
+
+// evict closes the connection and waits until the claim is released.
+func (cl *claim) evict(ctx context.Context, reason sysapi.CloseReason) error {
+	cl.conn.client.Close(reason)
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	return wait(ctx, cl.done)
+}
+
+// evictRemote returns when no other server has a connection of the session.
+func (a *accountState) evictRemote(ctx context.Context, key string) error {
+	for try := 0; a.connectedElsewhere(key); try++ {
+		// There is no response if the connection has closed and the news is still on its way.
+		attempt, cancel := context.WithTimeout(ctx, requestTimeout/takeoverTries)
+		_, err := a.request(attempt, takeoverPrefix+key, nil)
+		cancel()
+		retry := errors.Is(err, context.DeadlineExceeded) || errors.Is(err, errNoStreams)
+		if !retry || try == takeoverTries {
 			return err
 		}
 	}
 	return nil
 }
 
-// releaseClaim ends the claim of d, and answers who has taken its session over.
-func (a *accountState) releaseClaim(c *conn) {
-	if c.claimed != nil {
-		a.account.Unsubscribe(c.claimed)
-		a.account.Tell(false)
+// connectedElsewhere reports whether a server of the cluster has a claim on the session.
+func (a *accountState) connectedElsewhere(key string) bool {
+	return a.clustered() && a.client.Wanted(takeoverPrefix+key)
+}
+
+// Deliver implements sublist.Sink. It closes the connection; the requester is answered once the session is stored.
+func (cl *claim) Deliver(run []wire.Msg, _ *sublist.Sub, _ *sublist.Batch) int {
+	a := cl.conn.acct
+	for i := range run {
+		reply := string(run[i].Reply)
+		a.mu.Lock()
+		released := cl.released
+		if !released {
+			cl.waiting = append(cl.waiting, reply)
+		}
+		a.mu.Unlock()
+		if released {
+			a.client.Publish(reply, "", nil, nil)
+		}
 	}
+	cl.conn.client.Close(sysapi.DuplicateClientID)
+	return len(run)
+}
+
+// release removes the connection from its account, and notifies the connections and servers that wait for the session.
+func (cl *claim) release() {
+	c, a := cl.conn, cl.conn.acct
+	counts := c.snapshotCounts()
 	a.mu.Lock()
-	takers := c.takers
-	c.takers, c.released = nil, true
+	a.closedCounts.add(&counts)
+	if a.online[c.session.key] == c {
+		delete(a.online, c.session.key)
+	}
+	a.conns.Remove(c)
 	a.mu.Unlock()
-	for _, reply := range takers {
+	close(cl.done)
+	a.unsubscribe(cl.sub)
+	a.mu.Lock()
+	waiting := cl.waiting
+	cl.waiting, cl.released = nil, true
+	a.mu.Unlock()
+	for _, reply := range waiting {
 		a.client.Publish(reply, "", nil, nil)
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"dunlin/internal/proto/mqttwire"
 )
 
-// delayedWills are those that are published some time after their clients have gone, unless these come back before. By key of the session.
+// delayedWills has the timers of wills that are published unless their client returns in time, by session key.
 type delayedWills map[string]*time.Timer
 
 func (w delayedWills) cancel(key string) {
@@ -17,23 +17,41 @@ func (w delayedWills) cancel(key string) {
 	}
 }
 
-// scheduleWill publishes the will after so many seconds.
+// publishWill publishes the will, or schedules it if it has a delay.
+func (c *conn) publishWill(w *mqttwire.Message) error {
+	if c.acct == nil {
+		w.QoS, w.Retain = 0, false
+	} else if delay, _ := w.Props.Get(mqttwire.WillDelay); delay.Num > 0 && c.session.persistent {
+		return c.scheduleWill(w, min(delay.Num, c.session.expiry))
+	}
+	subj, allowed, err := c.publisher.publishMessage(w)
+	if !allowed {
+		return err
+	}
+	if w.Retain {
+		c.publisher.storeRetained(w, subj)
+	}
+	if w.QoS > 0 && c.publisher.needsLog(subj) {
+		c.publisher.forwardToStream(logPrefix, subj, kindRequest, 0, headerOf(w), w.Payload)
+	}
+	return nil
+}
+
 func (c *conn) scheduleWill(w *mqttwire.Message, seconds uint32) error {
 	subj, err := mqttwire.AppendSubject(nil, w.Topic)
 	if err != nil || isReserved(w.Topic) || !c.client.MayPublish(subj) {
 		return err
 	}
-	a, key := c.acct, c.key
-	header := mqttwire.AppendHeader(nil, w.QoS, w.Props)
+	a, key := c.acct, c.session.key
 	publish := func() {
 		a.mu.Lock()
 		due := a.wills[key] != nil
 		delete(a.wills, key)
 		a.mu.Unlock()
 		if !due {
-			return // the client has come back just now
+			return // the client has just returned
 		}
-		name := string(subj)
+		name, header := string(subj), mqttwire.AppendHeader(nil, w.QoS, w.Props)
 		a.client.Publish(name, "", header, w.Payload)
 		if w.Retain {
 			a.client.Publish(retainedPrefix+name, "", retainedHeader(w), w.Payload)
@@ -44,12 +62,8 @@ func (c *conn) scheduleWill(w *mqttwire.Message, seconds uint32) error {
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.online[key] != c {
-		return nil // the client is back already
+	if a.online[key] == c { // otherwise the client has returned already
+		a.wills[key] = time.AfterFunc(time.Duration(seconds)*time.Second, func() { a.service.group.Run(publish) })
 	}
-	if a.wills == nil {
-		a.wills = make(delayedWills)
-	}
-	a.wills[key] = time.AfterFunc(time.Duration(seconds)*time.Second, func() { a.service.group.Run(publish) })
 	return nil
 }

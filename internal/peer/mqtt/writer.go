@@ -2,6 +2,7 @@ package mqtt
 
 import (
 	"bytes"
+	"encoding/base64"
 	"time"
 
 	"dunlin/internal/core/sublist"
@@ -10,171 +11,196 @@ import (
 	"dunlin/internal/proto/wire"
 )
 
-// Plain implements client.Protocol.
-func (c *conn) Plain(subj []byte) []byte {
-	plain, _ := bytes.CutPrefix(subj, []byte(republishPrefix))
-	return plain
+const (
+	publishRoom    = 1 + 4 + 2 // the most that a QoS 0 PUBLISH needs for its flags, its length and the topic's length
+	topicBufferMax = 256       // larger topic buffers are not kept
+)
+
+// writer encodes packets into the connection's queue. The lock guards it.
+type writer struct {
+	conn         *conn
+	packetMax    int               // the client's maximum packet size
+	aliasMax     int               // how many topic aliases the client accepts
+	aliases      map[string]uint16 // the aliases that the client has been sent
+	topic, props []byte            // buffers for the current message
+	correlation  []byte            // of the current message, if it is a reply
+	counts       Counts
 }
 
-// Append implements client.Protocol.
-func (c *conn) Append(m *wire.Msg, s *sublist.Sub, own bool) (taken, full, over bool) {
-	sub, fromLog := c.bySid(s.Sid())
-	if sub == nil {
-		return false, false, false
+func (w *writer) writePacket(p []byte) (over bool) {
+	if q := w.conn.queue; len(p) > 0 && !q.Closing() {
+		_, over = q.Commit(append(q.Reserve(len(p)), p...), len(p))
 	}
-	plain := m.Subject
-	if fromLog {
-		plain = c.Plain(plain)
-	}
-	if own && sub.NoLocal || sub.leadingWildcard && plain[0] == '$' {
-		return false, false, false
-	}
-	if fromLog && !sub.readsLog() {
-		return false, false, false // the group's consumer delivers it, or the client has gone back to QoS 0; this says that it is wanted
-	}
-	if fromLog {
-		if c.reading || c.behind { // it is read in its turn
-			c.meanwhile = max(c.meanwhile, seqOf(m.Body[:m.Header]))
-			return false, false, false
-		}
-		return c.offer(m, plain, sub)
-	}
-	if qos, _ := mqttwire.PublishedQoS(m.Body[:m.Header]); qos > 0 && sub.QoS > 0 {
-		return false, false, false // it comes from the log
-	}
-	return c.writeMessage(m, plain, sub, new(mqttwire.Message))
+	return over
 }
 
-// bySid is the subscription with a sid on the NATS side, nil if it has ended; fromLog if that is for what the log has stored.
-func (c *conn) bySid(sid string) (sub *subscription, fromLog bool) {
-	at := 0
-	for _, char := range []byte(sid) {
-		if char > '9' { // a mark
-			fromLog = fromLog || char == storedMark
-			continue
-		}
-		at = at*10 + int(char-'0')
-	}
-	if at >= len(c.subs) {
-		return nil, false
-	}
-	return c.subs[at], fromLog
+func (w *writer) writePubrel(id uint16) {
+	w.writePacket(mqttwire.AppendAck(nil, mqttwire.Pubrel, id, 0, w.conn.version))
 }
 
-// publishRoom is what a PUBLISH with QoS 0 has beside its topic and payload, at most: flags, its length and that of the topic.
-const publishRoom = 1 + 4 + 2
-
-// AppendRun implements client.Protocol. It takes messages without properties.
-func (c *conn) AppendRun(run []wire.Msg, s *sublist.Sub, own bool) (taken int, ok bool) {
-	sub, fromLog := c.bySid(s.Sid())
-	if sub == nil || fromLog || sub.leadingWildcard || own && sub.NoLocal || byte(c.state.Load()) != mqttwire.V311 {
-		return 0, false
-	}
-	limit := 0
+// writeRun writes QoS 0 messages in MQTT 3.1.1. ok is false if they have to be written one by one instead.
+func (w *writer) writeRun(run []wire.Msg, sub *subscription) (taken int, ok bool) {
+	q, limit := w.conn.queue, 0
 	for i := range run {
 		m := &run[i]
-		if qos, _ := mqttwire.PublishedQoS(m.Body[:m.Header]); qos > 0 && sub.QoS > 0 {
+		if sub.awaitsLogCopy(m) {
 			return 0, false
 		}
 		limit += publishRoom + len(m.Subject) + len(m.Body) - m.Header
 	}
-	q := c.client.Queue()
 	if !q.Fits(limit) {
 		return 0, false
 	}
 	var out mqttwire.Message
-	buf, body, known := q.Reserve(limit), 0, false
+	buf, body, valid := q.Reserve(limit), 0, false
 	before := len(buf)
 	for i := range run {
 		m := &run[i]
 		if i == 0 || !m.Again {
-			if out.Topic, known = mqttwire.AppendTopic(c.topic[:0], m.Subject); cap(out.Topic) <= topicBufferMax {
-				c.topic = out.Topic
-			}
+			out.Topic, valid = w.topicOf(m.Subject)
 		}
-		if !known {
-			continue
+		if valid {
+			out.Payload = m.Body[m.Header:]
+			buf = mqttwire.AppendPublish(buf, &out, mqttwire.V311)
+			body += len(out.Payload)
+			taken++
 		}
-		out.Payload = m.Body[m.Header:]
-		buf = mqttwire.AppendPublish(buf, &out, mqttwire.V311)
-		body += len(out.Payload)
-		taken++
 	}
 	q.Commit(buf, len(buf)-before)
 	q.CountOut(int64(taken), int64(body))
-	c.counts.Sent[0] += uint64(taken)
+	w.counts.Sent[0] += uint64(taken)
 	return taken, true
 }
 
-// topicBufferMax is the longest buffer for topics that a client keeps.
-const topicBufferMax = 256
+// topicOf returns the topic for a subject, or false if it has none. The result is valid until the next call.
+func (w *writer) topicOf(subj []byte) ([]byte, bool) {
+	topic, ok := mqttwire.AppendTopic(w.topic[:0], subj)
+	if cap(topic) <= topicBufferMax {
+		w.topic = topic
+	}
+	return topic, ok
+}
 
-// writeMessage sends the client m, which has the subject plain, as sub wants it; out has the rest. Under the queue's lock.
-func (c *conn) writeMessage(m *wire.Msg, plain []byte, sub *subscription, out *mqttwire.Message) (taken, full, over bool) {
-	topic, ok := mqttwire.AppendTopic(c.topic[:0], plain)
+// writeMessage writes m for sub. plain is the subject that m was published to; out has the QoS, packet ID and flags.
+func (w *writer) writeMessage(m *wire.Msg, plain []byte, sub *subscription, out *mqttwire.Message) (taken, full, over bool) {
+	topic, ok := w.topicOf(plain)
 	if !ok {
 		return false, false, false
 	}
-	if cap(topic) <= topicBufferMax {
-		c.topic = topic
-	}
 	out.Topic, out.Payload = topic, m.Body[m.Header:]
-	version, fresh := byte(c.state.Load()), false
+	q, version, newAlias := w.conn.queue, byte(w.conn.state.Load()), false
 	if version == mqttwire.V5 {
-		if out.Props, ok = c.properties(m, sub); !ok {
+		if !w.encodeProperties(m, sub) {
 			return false, false, false
 		}
-		fresh = c.alias(out)
+		newAlias = w.applyAlias(out)
+		out.Props = w.props
 	}
 	size := mqttwire.PublishSize(out, version)
-	if version == 0 || size > c.packetMax {
-		if fresh { // the client does not learn the number
-			delete(c.told, string(topic))
+	if version == 0 || size > w.packetMax {
+		if newAlias { // the client will not learn it
+			delete(w.aliases, string(topic))
 		}
 		return false, false, false
 	}
-	q := c.client.Queue()
 	q.CountOut(1, int64(len(out.Payload)))
-	c.counts.Sent[out.QoS]++
+	w.counts.Sent[out.QoS]++
 	full, over = q.Commit(mqttwire.AppendPublish(q.Reserve(size), out, version), size)
 	return true, full, over
 }
 
-// properties are those that a message has in version 5; false if it has expired.
-func (c *conn) properties(m *wire.Msg, sub *subscription) (props []byte, fresh bool) {
-	c.props = c.props[:0]
-	if m.Header == 0 && len(m.Reply) == 0 && sub.id == 0 && c.correlation == nil {
-		return nil, true
-	}
-	if c.correlation != nil {
-		c.props = mqttwire.AppendProperty(c.props, &mqttwire.Property{ID: mqttwire.CorrelationData, Data: c.correlation})
+// encodeProperties puts the MQTT 5 properties of m into props. It returns false if m has expired.
+func (w *writer) encodeProperties(m *wire.Msg, sub *subscription) (fresh bool) {
+	header := m.Body[:m.Header]
+	w.props = w.props[:0]
+	if w.correlation != nil {
+		w.props = mqttwire.AppendProperty(w.props, &mqttwire.Property{ID: mqttwire.CorrelationData, Data: w.correlation})
 	}
 	if sub.id != 0 {
-		c.props = mqttwire.AppendProperty(c.props, &mqttwire.Property{ID: mqttwire.SubscriptionID, Num: sub.id})
+		w.props = mqttwire.AppendProperty(w.props, &mqttwire.Property{ID: mqttwire.SubscriptionID, Num: sub.id})
 	}
-	if len(m.Reply) > 0 && !bytes.Contains(m.Body[:m.Header], []byte(mqttwire.FieldResponse)) {
-		if topic, ok := mqttwire.AppendTopic(nil, first(responseSubject(m.Reply))); ok {
-			c.props = mqttwire.AppendProperty(c.props, &mqttwire.Property{ID: mqttwire.ResponseTopic, Data: topic})
+	if len(m.Reply) > 0 && !bytes.Contains(header, []byte(mqttwire.FieldResponse)) {
+		subj, _ := splitReply(m.Reply)
+		if topic, ok := mqttwire.AppendTopic(nil, subj); ok {
+			w.props = mqttwire.AppendProperty(w.props, &mqttwire.Property{ID: mqttwire.ResponseTopic, Data: topic})
 		}
 	}
-	if m.Header == 0 {
-		return c.props, true
+	if len(header) == 0 {
+		return true
 	}
-	c.props, fresh = mqttwire.AppendProperties(c.props, m.Body[:m.Header], age(m.Body[:m.Header]))
-	return c.props, fresh
+	w.props, fresh = mqttwire.AppendProperties(w.props, header, ageSeconds(header))
+	return fresh
 }
 
-func first(subj, _ []byte) []byte { return subj }
-
-// age is for how many seconds a message has been in a stream.
-func age(header []byte) uint32 {
-	if !bytes.Contains(header, []byte(mqttwire.FieldExpiry)) {
-		return 0 // nobody asks
+// applyAlias replaces the topic of out by its alias. If there is none yet, it tries to define one and reports that.
+func (w *writer) applyAlias(out *mqttwire.Message) (defined bool) {
+	n, known := w.aliases[string(out.Topic)]
+	switch {
+	case known:
+		out.Topic = nil
+	case len(w.aliases) >= w.aliasMax:
+		return false
+	default:
+		if w.aliases == nil {
+			w.aliases = make(map[string]uint16)
+		}
+		n = uint16(len(w.aliases) + 1)
+		w.aliases[string(out.Topic)] = n
 	}
-	stamp := wire.Field(header, jsapi.HdrTimeStamp)
-	at, err := time.Parse(time.RFC3339Nano, string(stamp))
+	w.props = mqttwire.AppendProperty(w.props, &mqttwire.Property{ID: mqttwire.TopicAlias, Num: uint32(n)})
+	return !known
+}
+
+// ageSeconds returns how long a message has been in a stream. That only matters, and is only computed, if it expires.
+func ageSeconds(header []byte) uint32 {
+	if !bytes.Contains(header, []byte(mqttwire.FieldExpiry)) {
+		return 0
+	}
+	at, err := time.Parse(time.RFC3339Nano, string(wire.Field(header, jsapi.HdrTimeStamp)))
 	if err != nil {
 		return 0
 	}
 	return uint32(max(time.Since(at)/time.Second, 0))
+}
+
+// replySink receives the replies to a client's requests. A NATS service returns nothing of a request but its reply
+// subject, so that carries the correlation data: $MQTT.reply.SERVER.CONNECTION.DATA.SUBJECT. SUBJECT becomes the topic.
+type replySink struct{ conn *conn }
+
+// splitReply returns the SUBJECT and DATA of such a reply subject. Any other subject is returned unchanged.
+func splitReply(reply []byte) (subj, data []byte) {
+	subj, ok := bytes.CutPrefix(reply, []byte(replyPrefix))
+	for i := 0; ok && i < 3; i++ { // SERVER, CONNECTION, DATA
+		data, subj, ok = bytes.Cut(subj, []byte("."))
+	}
+	if !ok {
+		return reply, nil
+	}
+	return subj, data
+}
+
+// Deliver implements sublist.Sink.
+func (r *replySink) Deliver(run []wire.Msg, _ *sublist.Sub, b *sublist.Batch) (taken int) {
+	c, over := r.conn, false
+	c.queue.Lock()
+	for i := range run {
+		plain, data := splitReply(run[i].Subject)
+		sub := c.subs.find(func(s *subscription) bool { return s.matches(plain) })
+		if data == nil || sub == nil || c.queue.Closing() {
+			continue
+		}
+		if value, err := base64.RawURLEncoding.AppendDecode(nil, data); err == nil {
+			c.writer.correlation = value
+		}
+		sent, _, more := c.writer.writeMessage(&run[i], plain, sub, new(mqttwire.Message))
+		c.writer.correlation, over = nil, over || more
+		if sent {
+			taken++
+		}
+	}
+	if taken > 0 {
+		c.flushAfter(b)
+	}
+	c.unlock(over)
+	return taken
 }

@@ -1,4 +1,4 @@
-package mqtt
+package mqttsession
 
 import (
 	"encoding/json"
@@ -12,7 +12,7 @@ func TestStoredSession(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r, err := parseRecord(sample)
+	r, err := ParseRecord(sample)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -24,15 +24,15 @@ func TestStoredSession(t *testing.T) {
 		t.Errorf("the session is stored as\n%s, %v; expected\n%s", again, err, sample)
 	}
 	for _, bad := range []string{"{", `{"format":2}`, `{}`} {
-		if r, err := parseRecord([]byte(bad)); err == nil {
+		if r, err := ParseRecord([]byte(bad)); err == nil {
 			t.Errorf("%s was read as %+v", bad, r)
 		}
 	}
-	if r, err := parseRecord(nil); r != nil || err != nil {
+	if r, err := ParseRecord(nil); r != nil || err != nil {
 		t.Errorf("a session that has ended was read as %+v, %v", r, err)
 	}
-	if sessionKey("u", "lamp") != "QBC47TNNIR1EP2OLOME6B2IH" {
-		t.Errorf("the key is %s: sessions of earlier versions are not found", sessionKey("u", "lamp"))
+	if Key("u", "lamp") != "QBC47TNNIR1EP2OLOME6B2IH" {
+		t.Errorf("the key is %s: sessions of earlier versions are not found", Key("u", "lamp"))
 	}
 }
 
@@ -42,7 +42,7 @@ func TestStoredRetained(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r, err := parseRecord(sample)
+	r, err := ParseRecord(sample)
 	if err != nil || len(r.Retained) != 1 || r.Retained[0].UpTo != 90 || len(r.Retained[0].Flights) != 2 {
 		t.Fatalf("the session is %+v, %v", r, err)
 	}

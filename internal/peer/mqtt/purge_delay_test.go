@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// TestPassed: with publishers of QoS 2, messages stay a minute longer than they are needed.
-func TestPassed(t *testing.T) {
+// TestPurgeDelay: if clients publish with QoS 2, messages stay a minute longer than they are needed.
+func TestPurgeDelay(t *testing.T) {
 	var p purgeDelay
 	start := time.Unix(1000, 0)
 	for _, c := range []struct {

@@ -1,0 +1,92 @@
+package mqttsession
+
+import (
+	"crypto/sha256"
+	"encoding/base32"
+	"encoding/json"
+	"fmt"
+)
+
+// RecordFormat is the version of records. docs/storage.md describes them.
+const RecordFormat = 1
+
+// Record is the stored form of a persistent session.
+type Record struct {
+	Format   int           `json:"format"`
+	Client   string        `json:"client"`
+	User     string        `json:"user,omitempty"`
+	Filters  []Filter      `json:"filters,omitempty"`
+	Away     bool          `json:"away,omitempty"`     // the record was written when the client disconnected
+	From     uint64        `json:"from,omitempty"`     // the first message that was waiting at the disconnect, or 0
+	Left     int64         `json:"left,omitempty"`     // the time of the disconnect, in seconds since 1970
+	Expiry   uint32        `json:"expiry,omitempty"`   // seconds from Left until the session expires; 0 means never
+	Floor    uint64        `json:"floor"`              // of the cursor in the log
+	Flights  []Flight      `json:"flights,omitempty"`  // of the cursor in the log
+	Own      []OwnedFlight `json:"own,omitempty"`      // shared messages that this client must finish
+	Retained []*Replay     `json:"retained,omitempty"` // unfinished replays; older servers ignore them
+}
+
+// Filter is the stored form of a subscription.
+type Filter struct {
+	Text              string `json:"filter"`
+	QoS               byte   `json:"qos"`
+	ID                uint32 `json:"id,omitempty"`
+	NoLocal           bool   `json:"no_local,omitempty"`
+	RetainAsPublished bool   `json:"retain_as_published,omitempty"`
+}
+
+// Key returns the name of a client's session. The same client ID has a separate session for each user.
+func Key(user, client string) string {
+	sum := sha256.Sum256([]byte(user + "\x00" + client))
+	return base32.HexEncoding.WithPadding(base32.NoPadding).EncodeToString(sum[:15])
+}
+
+// ParseRecord decodes a record. It returns nil for an empty body, which marks a session that has ended.
+func ParseRecord(body []byte) (*Record, error) {
+	if len(body) == 0 {
+		return nil, nil
+	}
+	r := new(Record)
+	if err := json.Unmarshal(body, r); err != nil {
+		return nil, fmt.Errorf("the session is damaged: %w", err)
+	}
+	if r.Format != RecordFormat {
+		return nil, fmt.Errorf("the session has format %d, which only a newer version of the server reads", r.Format)
+	}
+	return r, nil
+}
+
+// Saves decides when a connected client's record is stored. One save runs at a time, and a packet that confirms a
+// change is held back until a save that began after the change has succeeded.
+type Saves struct {
+	Waiting  []byte // packets for the next save
+	covered  []byte // packets for the running save
+	Changed  bool   // the session has changed since the latest save began
+	Saving   bool   // a save is running
+	progress bool   // a save finished since the previous tick
+}
+
+// Begin records that a save has begun. If one was running, it counts as lost, and the new one takes over its packets.
+func (s *Saves) Begin() {
+	if s.covered != nil {
+		s.Waiting = append(s.covered, s.Waiting...)
+	}
+	s.covered, s.Waiting, s.Saving, s.Changed = s.Waiting, nil, true, false
+}
+
+// Finish ends the running save and returns the packets to send. After a failure there are none: the client has to ask
+// again, and the next tick stores the session.
+func (s *Saves) Finish(stored bool) (packets []byte) {
+	packets, s.covered, s.Saving, s.progress = s.covered, nil, false, true
+	if !stored {
+		s.Changed = true
+		return nil
+	}
+	return packets
+}
+
+// Tick reports whether the running save must be repeated, because no save has finished since the previous tick.
+func (s *Saves) Tick() (lost bool) {
+	lost, s.progress = s.Saving && !s.progress, false
+	return lost
+}

@@ -1,0 +1,183 @@
+package mqtt
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"math"
+	"strconv"
+	"time"
+
+	"dunlin/internal/core/mqttsession"
+	"dunlin/internal/engine/local"
+	"dunlin/internal/proto/jsapi"
+)
+
+const (
+	tickInterval  = 5 * time.Second
+	retryInterval = time.Second // replaces tickInterval once after the log has a new leader
+	// repeatWindow is how long a client may need to reconnect and repeat a PUBREL whose PUBCOMP it missed. The log
+	// recognises the duplicate by its message ID, but forgets that ID when the message is purged.
+	repeatWindow = time.Minute
+)
+
+// cleaner does an account's periodic work: it ticks the connections, and purges messages that no session needs.
+type cleaner struct {
+	acct    *accountState
+	elected chan struct{}         // signals that the log has a new leader
+	floors  map[string]timedFloor // by server; guarded by accountState.mu
+}
+
+// timedFloor is the first sequence that was needed at some time.
+type timedFloor struct {
+	first uint64
+	at    time.Time
+}
+
+// watchCluster subscribes to the log's elections and to the floors of other servers.
+func (cl *cleaner) watchCluster() {
+	a := cl.acct
+	a.client.Subscribe("$JS.EVENT.ADVISORY.STREAM.LEADER_ELECTED."+messagesStream, "", func(*local.Msg) {
+		select {
+		case cl.elected <- struct{}{}:
+		default:
+		}
+	})
+	a.client.Subscribe(floorPrefix+"*", "", func(m *local.Msg) {
+		if n, err := strconv.ParseUint(string(m.Payload), 10, 64); err == nil {
+			a.mu.Lock()
+			defer a.mu.Unlock()
+			cl.floors[m.Subject[len(floorPrefix):]] = timedFloor{n, time.Now()}
+		}
+	})
+}
+
+func (cl *cleaner) run(ctx context.Context) {
+	a, tick := cl.acct, time.NewTimer(tickInterval)
+	defer tick.Stop()
+	var (
+		purged, offered uint64 // all sessions have been offered what the log had at the previous tick
+		leader          string
+		delay           purgeDelay
+	)
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-cl.elected:
+		case <-tick.C:
+		}
+		tick.Reset(tickInterval)
+		a.retainedStores.tick()
+		a.expireSessions()
+		a.searchLog(ctx)
+		needed, purges := cl.exchangeFloors(cl.localFloor())
+		needed = min(needed, offered+1)
+		var info struct {
+			State   jsapi.StreamState
+			Cluster struct{ Leader string }
+		}
+		if a.callAPI(ctx, "STREAM.INFO."+messagesStream, nil, &info) != nil {
+			continue // the server is shutting down, or the stream has no leader
+		}
+		newLeader := leader != info.Cluster.Leader // the old one may have failed before it republished what it stored
+		offered, leader = info.State.LastSeq, info.Cluster.Leader
+		if newLeader {
+			tick.Reset(retryInterval)
+		}
+		for c := range a.conns.All {
+			c.tick(newLeader)
+		}
+		a.publishStats(info.State.Msgs)
+		a.retryUnconfirmed(ctx)
+		if !purges {
+			continue
+		}
+		needed = delay.advance(time.Now(), cl.groupFloor(ctx, needed), cl.mayRepeatQoS2(ctx))
+		if needed > purged+1 && info.State.Msgs > 0 {
+			if _, err := a.request(ctx, apiPrefix+"STREAM.PURGE."+messagesStream, fmt.Appendf(nil, `{"seq":%d}`, needed)); err == nil {
+				purged = needed - 1
+			}
+		}
+	}
+}
+
+// localFloor returns the first sequence that a session on this server may need.
+func (cl *cleaner) localFloor() (first uint64) {
+	a := cl.acct
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for _, o := range a.offline {
+		first = mqttsession.Earliest(first, o.unsearched.Load()) // before from: searchLog changes them in reverse order
+		first = mqttsession.Earliest(first, o.from.Load())
+	}
+	for c := range a.conns.All {
+		first = mqttsession.Earliest(first, c.firstNeeded())
+	}
+	return cmp.Or(first, math.MaxUint64)
+}
+
+// exchangeFloors announces this server's floor and returns the cluster's. Only the server with the lowest name purges.
+func (cl *cleaner) exchangeFloors(first uint64) (floor uint64, purges bool) {
+	a, purges := cl.acct, true
+	if a.clustered() {
+		a.client.Publish(floorPrefix+a.service.server, "", nil, strconv.AppendUint(nil, first, 10))
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for name, f := range cl.floors {
+		if time.Since(f.at) > 3*tickInterval {
+			delete(cl.floors, name) // the server is gone, and so are its connections
+			continue
+		}
+		first, purges = min(first, f.first), purges && a.service.server < name
+	}
+	return first, purges
+}
+
+// groupFloor lowers first to the first sequence that a group needs. It returns 0 if that is unknown.
+func (cl *cleaner) groupFloor(ctx context.Context, first uint64) uint64 {
+	for offset := 0; ; {
+		var page struct {
+			Total     int
+			Consumers []jsapi.ConsumerInfo
+		}
+		if cl.acct.callAPI(ctx, "CONSUMER.LIST."+messagesStream, fmt.Appendf(nil, `{"offset":%d}`, offset), &page) != nil {
+			return 0
+		}
+		for i := range page.Consumers {
+			if c := &page.Consumers[i]; c.NumPending > 0 || c.NumAckPending > 0 {
+				first = min(first, c.AckFloor.Stream+1)
+			}
+		}
+		offset += len(page.Consumers)
+		if len(page.Consumers) == 0 || offset >= page.Total {
+			return first
+		}
+	}
+}
+
+// mayRepeatQoS2 reports whether any client may be publishing with QoS 2.
+func (cl *cleaner) mayRepeatQoS2(ctx context.Context) bool {
+	if cl.acct.account.Leaves != nil {
+		return true // clients behind a leaf node leave no trace in this stream of sessions
+	}
+	list, err := cl.acct.readBatch(ctx, SessionsStream, &batchRequest{Seq: 1, Subjects: []string{qos2Prefix + ">"}, Batch: 1})
+	return err != nil || len(list) > 0
+}
+
+// purgeDelay holds the floors of the last repeatWindow.
+type purgeDelay []timedFloor
+
+// advance records the current floor and returns the one to purge up to, or 0. It only delays if clients may repeat.
+func (p *purgeDelay) advance(now time.Time, needed uint64, repeats bool) (floor uint64) {
+	if !repeats {
+		*p = nil
+		return needed
+	}
+	*p = append(*p, timedFloor{needed, now})
+	for len(*p) > 0 && now.Sub((*p)[0].at) >= repeatWindow {
+		floor, *p = (*p)[0].first, (*p)[1:]
+	}
+	return floor
+}
