@@ -15,11 +15,11 @@ import (
 func TestMQTTCleans(t *testing.T) {
 	t.Parallel()
 	s := testkit.StartMQTT(t, nil)
-	nc := must[*nats.Conn](t)(nats.Connect(s.ClientURL()))
+	nc := testkit.Must[*nats.Conn](t)(nats.Connect(s.ClientURL()))
 	defer nc.Close()
-	js := must[jetstream.JetStream](t)(jetstream.New(nc))
+	js := testkit.Must[jetstream.JetStream](t)(jetstream.New(nc))
 	stored := func() uint64 {
-		return must[jetstream.Stream](t)(js.Stream(t.Context(), "$MQTT_msgs")).CachedInfo().State.Msgs
+		return testkit.Must[jetstream.Stream](t)(js.Stream(t.Context(), "$MQTT_msgs")).CachedInfo().State.Msgs
 	}
 	sub := lasting(t, s, "sub", 0)
 	sub.Send(0x82, 0, 1, "a", 1)
@@ -61,11 +61,11 @@ func TestMQTTCleansAfterRestart(t *testing.T) {
 	s = start()
 	a := lasting(t, s, "a", 1)
 	a.Send(0x40, a.Read()[5:7])
-	nc := must[*nats.Conn](t)(nats.Connect(s.ClientURL()))
+	nc := testkit.Must[*nats.Conn](t)(nats.Connect(s.ClientURL()))
 	defer nc.Close()
-	js := must[jetstream.JetStream](t)(jetstream.New(nc))
+	js := testkit.Must[jetstream.JetStream](t)(jetstream.New(nc))
 	testkit.Eventually(t, "the message that only the first client wanted is removed", func() bool {
-		return must[jetstream.Stream](t)(js.Stream(t.Context(), "$MQTT_msgs")).CachedInfo().State.Msgs == 1
+		return testkit.Must[jetstream.Stream](t)(js.Stream(t.Context(), "$MQTT_msgs")).CachedInfo().State.Msgs == 1
 	})
 	b := lasting(t, s, "b", 1)
 	if got := b.Read(); string(got[7:]) != "x" {
@@ -84,12 +84,12 @@ func TestMQTTSessionExpiry(t *testing.T) {
 	p := testkit.JoinMQTT(t, s.MQTTAddr(), "pub")
 	p.Send(0x32, "a", 0, 1, []byte("x"))
 	p.Want(0x40, 0, 1)
-	nc := must[*nats.Conn](t)(nats.Connect(s.ClientURL()))
+	nc := testkit.Must[*nats.Conn](t)(nats.Connect(s.ClientURL()))
 	defer nc.Close()
-	js := must[jetstream.JetStream](t)(jetstream.New(nc))
+	js := testkit.Must[jetstream.JetStream](t)(jetstream.New(nc))
 	for _, stream := range []string{"$MQTT_sess", "$MQTT_msgs"} {
 		testkit.Eventually(t, stream+" is empty", func() bool {
-			return must[jetstream.Stream](t)(js.Stream(t.Context(), stream)).CachedInfo().State.Msgs == 0
+			return testkit.Must[jetstream.Stream](t)(js.Stream(t.Context(), stream)).CachedInfo().State.Msgs == 0
 		})
 	}
 	lasting(t, s, "sub", 0).Sync()

@@ -60,9 +60,9 @@ func TestMQTTClusterLosesALeader(t *testing.T) {
 		n = append(n, &testkit.Server{Server: s})
 	}
 	lasting(t, n[0], "first", 0).Sync() // so that the streams are there
-	nc := must[*nats.Conn](t)(nats.Connect(n[0].ClientURL()))
-	js := must[jetstream.JetStream](t)(jetstream.New(nc))
-	leader := must[jetstream.Stream](t)(js.Stream(t.Context(), "$MQTT_msgs")).CachedInfo().Cluster.Leader
+	nc := testkit.Must[*nats.Conn](t)(nats.Connect(n[0].ClientURL()))
+	js := testkit.Must[jetstream.JetStream](t)(jetstream.New(nc))
+	leader := testkit.Must[jetstream.Stream](t)(js.Stream(t.Context(), "$MQTT_msgs")).CachedInfo().Cluster.Leader
 	nc.Close()
 	leads := slices.IndexFunc(n, func(s *testkit.Server) bool { return s.Name() == leader })
 	here, there := n[(leads+1)%3], n[(leads+2)%3]

@@ -65,7 +65,7 @@ func hangUp(t *testing.T, m *testkit.MQTT) {
 // stream may belong to any client, because connections store their sessions independently.
 func storedSession(t *testing.T, sessions jetstream.Stream, client string) string {
 	t.Helper()
-	info := must[*jetstream.StreamInfo](t)(sessions.Info(t.Context(), jetstream.WithSubjectFilter("$MQTT.sess.*")))
+	info := testkit.Must[*jetstream.StreamInfo](t)(sessions.Info(t.Context(), jetstream.WithSubjectFilter("$MQTT.sess.*")))
 	for subject := range info.State.Subjects {
 		m, err := sessions.GetLastMsgForSubject(t.Context(), subject)
 		if err == nil && strings.Contains(string(m.Data), `"client":"`+client+`"`) {
@@ -387,9 +387,9 @@ func TestMQTT5(t *testing.T) {
 // TestMQTTRequest: a client with MQTT 5 asks a NATS service, whose answer has the correlation data of the request.
 func TestMQTTRequest(t *testing.T) {
 	s := testkit.StartMQTT(t, nil)
-	nc := must[*nats.Conn](t)(nats.Connect(s.ClientURL()))
+	nc := testkit.Must[*nats.Conn](t)(nats.Connect(s.ClientURL()))
 	defer nc.Close()
-	must[*nats.Subscription](t)(nc.Subscribe("svc", func(m *nats.Msg) {
+	testkit.Must[*nats.Subscription](t)(nc.Subscribe("svc", func(m *nats.Msg) {
 		if err := m.Respond(append([]byte("re: "), m.Data...)); err != nil {
 			t.Error(err)
 		}
@@ -653,23 +653,5 @@ func TestMQTTToken(t *testing.T) {
 	m.Want(0x20, 0, 0)
 	if _, err := nats.Connect(s.ClientURL()); err == nil {
 		t.Error("a client without the token was let in")
-	}
-}
-
-// join connects a NATS client or fails the test.
-func join(t *testing.T, s *testkit.Server) *nats.Conn {
-	t.Helper()
-	nc := must[*nats.Conn](t)(nats.Connect(s.ClientURL(), nats.NoReconnect(), nats.IgnoreDiscoveredServers(), nats.Timeout(testkit.Patience)))
-	t.Cleanup(nc.Close)
-	return nc
-}
-
-func must[T any](t *testing.T) func(v T, err error) T {
-	return func(v T, err error) T {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-		return v
 	}
 }

@@ -36,14 +36,14 @@ func TestMQTTSessionsRefused(t *testing.T) {
 			p.Want(0x70, 0, 1)
 			id := a.Read()[8:10]
 
-			nc := must[*nats.Conn](t)(nats.Connect(s.ClientURL()))
+			nc := testkit.Must[*nats.Conn](t)(nats.Connect(s.ClientURL()))
 			defer nc.Close()
-			js := must[jetstream.JetStream](t)(jetstream.New(nc))
-			sessions := must[jetstream.Stream](t)(js.Stream(t.Context(), "$MQTT_sess"))
+			js := testkit.Must[jetstream.JetStream](t)(jetstream.New(nc))
+			sessions := testkit.Must[jetstream.Stream](t)(js.Stream(t.Context(), "$MQTT_sess"))
 			limit := func(size int32) {
 				c := sessions.CachedInfo().Config
 				c.MaxMsgSize = size
-				must[jetstream.Stream](t)(js.UpdateStream(t.Context(), c))
+				testkit.Must[jetstream.Stream](t)(js.UpdateStream(t.Context(), c))
 			}
 			limit(1)
 			if name == "client comes back" {
@@ -64,7 +64,7 @@ func TestMQTTSessionsRefused(t *testing.T) {
 					return err == nil && strings.Contains(string(m.Data), `"received":true`)
 				})
 			}
-			messages := must[jetstream.Stream](t)(js.Stream(t.Context(), "$MQTT_msgs"))
+			messages := testkit.Must[jetstream.Stream](t)(js.Stream(t.Context(), "$MQTT_msgs"))
 			testkit.Eventually(t, "the consumer knows that the client has the message", func() bool {
 				open := 0
 				for c := range messages.ListConsumers(t.Context()).Info() {

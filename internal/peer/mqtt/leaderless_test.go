@@ -32,9 +32,9 @@ func TestMQTTWithoutLeader(t *testing.T) {
 		away.Want(0x90, 0, 1, 1)
 		away.Close()
 	}
-	nc := join(t, s)
-	js := must[jetstream.JetStream](t)(jetstream.New(nc))
-	sessions := must[jetstream.Stream](t)(js.Stream(t.Context(), "$MQTT_sess"))
+	nc := testkit.Connect(t, s)
+	js := testkit.Must[jetstream.JetStream](t)(jetstream.New(nc))
+	sessions := testkit.Must[jetstream.Stream](t)(js.Stream(t.Context(), "$MQTT_sess"))
 	for _, id := range ids {
 		testkit.Eventually(t, "the session of "+id+" is stored", func() bool {
 			return strings.Contains(storedSession(t, sessions, id), `"away":true`)
@@ -89,7 +89,7 @@ func TestMQTTWithoutLeader(t *testing.T) {
 		t.Errorf("got % x, expected the retained message of the subscription with QoS 0", got)
 	}
 	testkit.Eventually(t, "the session that ended without a leader is removed", func() bool {
-		info := must[*jetstream.StreamInfo](t)(sessions.Info(t.Context(), jetstream.WithSubjectFilter("$MQTT.sess.*")))
+		info := testkit.Must[*jetstream.StreamInfo](t)(sessions.Info(t.Context(), jetstream.WithSubjectFilter("$MQTT.sess.*")))
 		return len(info.State.Subjects) == 2
 	})
 	lasting(t, s, "older", 0)

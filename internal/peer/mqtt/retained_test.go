@@ -142,10 +142,10 @@ func TestMQTTRetainedUnsubscribed(t *testing.T) {
 		sub.Send(0xa2, 0, 4, filter)
 		sub.Want(0xb0, 0, 4)
 	}
-	js := must[jetstream.JetStream](t)(jetstream.New(join(t, s)))
-	sessions := must[jetstream.Stream](t)(js.Stream(t.Context(), "$MQTT_sess"))
+	js := testkit.Must[jetstream.JetStream](t)(jetstream.New(testkit.Connect(t, s)))
+	sessions := testkit.Must[jetstream.Stream](t)(js.Stream(t.Context(), "$MQTT_sess"))
 	var stored struct{ Retained []struct{ Filter string } }
-	if err := json.Unmarshal(must[*jetstream.RawStreamMsg](t)(sessions.GetLastMsgForSubject(t.Context(), "$MQTT.sess.*")).Data, &stored); err != nil {
+	if err := json.Unmarshal(testkit.Must[*jetstream.RawStreamMsg](t)(sessions.GetLastMsgForSubject(t.Context(), "$MQTT.sess.*")).Data, &stored); err != nil {
 		t.Fatal(err)
 	}
 	if len(stored.Retained) != 2 || stored.Retained[1].Filter != "r/0" {

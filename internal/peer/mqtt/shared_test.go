@@ -73,11 +73,11 @@ func TestMQTTSharedQoS2(t *testing.T) {
 	}
 	a.Send(0x50, id)
 	a.Want(0x62, id)
-	nc := must[*nats.Conn](t)(nats.Connect(s.ClientURL()))
+	nc := testkit.Must[*nats.Conn](t)(nats.Connect(s.ClientURL()))
 	defer nc.Close()
-	js := must[jetstream.JetStream](t)(jetstream.New(nc))
-	sessions := must[jetstream.Stream](t)(js.Stream(t.Context(), "$MQTT_sess"))
-	if m := must[*jetstream.RawStreamMsg](t)(sessions.GetLastMsgForSubject(t.Context(), "$MQTT.sess.*")); !strings.Contains(string(m.Data), `"received":true`) {
+	js := testkit.Must[jetstream.JetStream](t)(jetstream.New(nc))
+	sessions := testkit.Must[jetstream.Stream](t)(js.Stream(t.Context(), "$MQTT_sess"))
+	if m := testkit.Must[*jetstream.RawStreamMsg](t)(sessions.GetLastMsgForSubject(t.Context(), "$MQTT.sess.*")); !strings.Contains(string(m.Data), `"received":true`) {
 		t.Errorf("the session is stored as %s: after a crash, the client would wait for PUBREL", m.Data)
 	}
 	a.Close()
@@ -142,10 +142,10 @@ func TestMQTTSharedGivenUp(t *testing.T) {
 			a.Send(0x50, id)
 			a.Want(0x62, id)
 			a.Send(0x70, id)
-			nc := must[*nats.Conn](t)(nats.Connect(s.ClientURL(), nats.UserInfo("u", "p")))
+			nc := testkit.Must[*nats.Conn](t)(nats.Connect(s.ClientURL(), nats.UserInfo("u", "p")))
 			defer nc.Close()
-			js := must[jetstream.JetStream](t)(jetstream.New(nc))
-			sessions := must[jetstream.Stream](t)(js.Stream(t.Context(), "$MQTT_sess"))
+			js := testkit.Must[jetstream.JetStream](t)(jetstream.New(nc))
+			sessions := testkit.Must[jetstream.Stream](t)(js.Stream(t.Context(), "$MQTT_sess"))
 			testkit.Eventually(t, "the session is stored without the large message", func() bool {
 				record := storedSession(t, sessions, "a")
 				return record != "" && !strings.Contains(record, `"own"`)
