@@ -47,7 +47,7 @@ func (s *streams) members(o *Options) *jetstream.Members {
 				for _, h := range n.Peers() {
 					list = append(list, jetstream.Peer{
 						Node: consensus.Node(h.Node), ID: h.ID, Name: h.Name, Cluster: h.Cluster, Tags: h.Tags,
-						Meta: journal.ID(h.Meta), Level: h.Level, Free: h.Free, FreeMemory: h.FreeMemory, Streams: h.Streams, Leaving: h.Leaving,
+						Meta: journal.ID(h.Meta), Version: h.Level, Free: h.Free, FreeMemory: h.FreeMemory, Streams: h.Streams, Leaving: h.Leaving,
 					})
 				}
 			}
@@ -104,7 +104,7 @@ func (s *streams) replicate(e *jetstream.Engine) {
 	}
 	about := func(h *replication.Hello) {
 		p := e.Self()
-		h.Meta, h.Level, h.Free, h.FreeMemory, h.Streams = uint64(p.Meta), p.Level, p.Free, p.FreeMemory, p.Streams
+		h.Meta, h.Level, h.Free, h.FreeMemory, h.Streams = uint64(p.Meta), p.Version, p.Free, p.FreeMemory, p.Streams
 	}
 	n := s.newReplication(uint64(e.Self().Node), about, replication.Options{
 		Receive: func(from uint64, frame []byte) {

@@ -24,13 +24,13 @@ func (r *request) purgeAccount() {
 	}
 	done := func(err error) {
 		if err != nil {
-			r.fail(jsapi.ErrStreamDelete.With(e.outward(err)))
+			r.fail(jsapi.ErrStreamDelete.With(e.publicText(err)))
 			return
 		}
 		r.answer(&jsapi.AccountPurgeResponse{Response: r.head(nil), Initiated: true})
 	}
-	if m := e.meta(); m != nil {
-		done(m.purgeAccount(name))
+	if g := e.group(); g != nil {
+		done(g.purgeAccount(name))
 		return
 	}
 	e.mu.RLock()
@@ -38,23 +38,23 @@ func (r *request) purgeAccount() {
 	e.mu.RUnlock()
 	switch {
 	case t == nil || t.limits.Load() == nil:
-		done(e.purgeKept(name))
+		done(e.purgeUnused(name))
 	case !t.client.Take(func(*local.Msg) { done(t.purge()) }, new(wire.Msg)):
 		done(errAccountBusy)
 	}
 }
 
 // purgeAccount deletes all streams of an account from the roster. Their servers then remove the files.
-func (m *meta) purgeAccount(name string) error {
-	e := m.engine
+func (g *Group) purgeAccount(name string) error {
+	e := g.engine
 	e.mu.RLock()
 	t := e.tenants[name]
 	e.mu.RUnlock()
-	for _, old := range m.streams() {
+	for _, old := range g.Streams() {
 		if old.Account != name {
 			continue
 		}
-		if err := m.deleteStream(old); err != nil && !errors.Is(err, errNotThere) {
+		if err := g.DeleteStream(old); err != nil && !errors.Is(err, ErrDeleted) {
 			return err
 		}
 		if t != nil {
@@ -69,24 +69,24 @@ func (t *tenant) purge() error {
 	if t.closing.Load() {
 		return errAccountBusy
 	}
-	for _, s := range t.list() {
-		if err := t.remove(s); err != nil {
+	for _, p := range t.list() {
+		if err := t.remove(p); err != nil {
 			return err
 		}
-		t.client.Publish(jsapi.SubjectStreamDeleted+s.name, "", nil, t.streamAction("delete", s.name))
+		t.client.Publish(jsapi.SubjectStreamDeleted+p.name, "", nil, t.streamAction("delete", p.name))
 	}
 	return nil
 }
 
-// purgeKept deletes what is stored for an account that may no longer have streams.
-func (e *Engine) purgeKept(name string) error {
+// purgeUnused deletes what is stored for an account that may no longer have streams.
+func (e *Engine) purgeUnused(name string) error {
 	e.changing.Lock()
 	defer e.changing.Unlock()
 	if e.Serves(name) {
 		return errAccountBusy
 	}
-	for _, entry := range e.catalog.of(name) {
-		if err := e.discard(entry); err != nil {
+	for _, a := range e.catalog.List(name) {
+		if err := e.discard(a); err != nil {
 			return err
 		}
 	}

@@ -8,18 +8,18 @@ import (
 // run advances the time in steps of a second while the system's clock is wrong by off, and returns how far the streams'
 // time is behind it in the end. No step may be much longer or shorter than a second for the streams, except for a
 // single jump to the system's time.
-func run(t *testing.T, c *clock, d, off time.Duration) time.Duration {
+func run(t *testing.T, c *Clock, d, off time.Duration) time.Duration {
 	t.Helper()
 	start := c.began.UnixNano()
 	for end := c.ran + int64(d); c.ran < end; {
-		before, ran := c.told, c.ran+int64(time.Second)
+		before, ran := c.last, c.ran+int64(time.Second)
 		wall := start + ran + int64(off)
-		told := c.tell(ran, wall)
+		told := c.advance(ran, wall)
 		if step := time.Duration(told - before); (step < 900*time.Millisecond || step > 1100*time.Millisecond) && told != wall {
 			t.Fatalf("%s after the start, a second takes %s", time.Duration(ran), step)
 		}
 	}
-	return time.Duration(start + c.ran + int64(off) - c.told)
+	return time.Duration(start + c.ran + int64(off) - c.last)
 }
 
 func near(d time.Duration) bool { return d.Abs() < 30*time.Second }
@@ -54,11 +54,11 @@ func TestAClockThatWasBehind(t *testing.T) {
 // An idle server rarely reads the clock. A single reading must not be enough to trust it.
 func TestAClockThatNobodyReads(t *testing.T) {
 	c := newClock()
-	start, hour := c.told, int64(time.Hour)
-	if told := c.tell(hour, start+10*hour); told > start+2*hour {
+	start, hour := c.last, int64(time.Hour)
+	if told := c.advance(hour, start+10*hour); told > start+2*hour {
 		t.Errorf("a jump is believed at its first sight: %s", time.Duration(told-start))
 	}
-	if told := c.tell(2*hour, start+11*hour); told != start+11*hour {
+	if told := c.advance(2*hour, start+11*hour); told != start+11*hour {
 		t.Errorf("an hour later it is not believed yet: %s", time.Duration(told-start))
 	}
 }

@@ -20,12 +20,12 @@ type request struct {
 	to      *jsapi.Address
 	who     sublist.Sink // the requester's connection
 	msg     *local.Msg
-	header  []byte    // of the response
-	loop    *Stream   // if a stream's loop makes the call; nil: the client's goroutine does
-	until   time.Time // see awaitTurn
-	again   func()    // start
-	counted bool      // see repeats
-	last    bool      // this server only handles it because it was the last to lead the stream
+	header  []byte     // of the response
+	loop    *Partition // if a stream's loop makes the call; nil: the client's goroutine does
+	until   time.Time  // see awaitTurn
+	again   func()     // start
+	counted bool       // see repeats
+	last    bool       // this server only handles it because it was the last to lead the stream
 }
 
 // calls are the API calls that this server supports. Each is answered exactly once, immediately or from a stream's
@@ -39,7 +39,7 @@ var calls = map[jsapi.Call]func(*request){
 	jsapi.StreamInfoCall:        (*request).streamInfo,
 	jsapi.StreamDelete:          (*request).deleteStream,
 	jsapi.StreamPurge:           (*request).purge,
-	jsapi.StreamSnapshot:        (*request).snapshotStream,
+	jsapi.StreamSnapshot:        (*request).backupStream,
 	jsapi.StreamRestore:         (*request).restoreStream,
 	jsapi.MsgGet:                (*request).getMsg,
 	jsapi.MsgDelete:             (*request).deleteMsg,
@@ -61,14 +61,14 @@ type apiCounts struct {
 	dropped, told atomic.Int64 // how many were refused since the last event about it, and when that was
 }
 
-// enter counts a call that is not answered yet. It returns false if too many calls of the account are waiting, for
+// admit counts a call that is not answered yet. It returns false if too many calls of the account are waiting, for
 // example because the disk is slow.
-func (t *tenant) enter() bool {
+func (t *tenant) admit() bool {
 	if t.api.open.Add(1) <= t.engine.o.Requests {
 		return true
 	}
 	t.api.dropped.Add(1)
-	t.engine.tellRequests(t)
+	t.engine.adviseDropped(t)
 	return false
 }
 
@@ -76,7 +76,7 @@ func (t *tenant) enter() bool {
 func (t *tenant) call(to *jsapi.Address, who sublist.Sink, m *local.Msg) {
 	r := &request{tenant: t, to: to, who: who, msg: m}
 	r.again = r.start
-	if !t.enter() {
+	if !t.admit() {
 		r.fail(jsapi.ErrClusterNotAvail)
 		return
 	}
@@ -90,24 +90,24 @@ func (r *request) start() {
 		r.fail(jsapi.ErrRequiredApiLevel)
 		return
 	}
-	m := t.engine.meta()
-	if m == nil {
+	g := t.engine.group()
+	if g == nil {
 		r.serve()
 		return
 	}
-	if !ofStream(r.to) && m.leads.Load() && m.arrived.repeats(m.ledSince.Load(), r.to.Call, r.msg) {
+	if !ofStream(r.to) && g.leads.Load() && g.arrived.repeats(g.ledSince.Load(), r.to.Call, r.msg) {
 		t.api.open.Add(-1)
 		return
 	}
-	if s := t.stream([]byte(r.to.Stream)); s != nil && ofStream(r.to) && !r.counted {
-		if r.counted = true; s.arrived.repeats(s.ledSince.Load(), r.to.Call, r.msg) {
+	if p := t.partition([]byte(r.to.Stream)); p != nil && ofStream(r.to) && !r.counted {
+		if r.counted = true; p.arrived.repeats(p.ledSince.Load(), r.to.Call, r.msg) {
 			t.api.open.Add(-1)
 			return
 		}
 	}
-	if !decides[r.to.Call] {
+	if !proposes[r.to.Call] {
 		r.serve()
-	} else if !t.line.take(t.engine.tasks, r.serve) {
+	} else if !t.line.add(t.engine.tasks, r.serve) {
 		r.fail(jsapi.ErrClusterNotAvail)
 	}
 }
@@ -116,12 +116,12 @@ func (r *request) start() {
 func (r *request) serve() {
 	t, to := r.tenant, r.to
 	do, inCluster := calls[to.Call], clusterCalls[to.Call]
-	roster := t.engine.meta()
+	g := t.engine.group()
 	switch {
 	case to.Call == jsapi.AccountPurge:
 		r.purgeAccount()
-	case inCluster != nil && roster != nil && (forSystem[to.Call] || t.serves()):
-		inCluster(r, roster)
+	case inCluster != nil && g != nil && (forSystem[to.Call] || t.serves()):
+		inCluster(r, g)
 	case !t.serves():
 		r.fail(jsapi.ErrNotEnabledForAccount)
 	case inCluster != nil:
@@ -155,8 +155,8 @@ func (r *request) reply(text []byte) {
 	if r.msg.Reply == "" {
 		return // the client did not ask for a response
 	}
-	if s := r.loop; s != nil {
-		s.send([]byte(r.msg.Reply), nil, r.header, text)
+	if p := r.loop; p != nil {
+		p.send([]byte(r.msg.Reply), nil, r.header, text)
 		return
 	}
 	r.tenant.client.Publish(r.msg.Reply, "", r.header, text)
@@ -206,31 +206,31 @@ func (r *request) empty() bool {
 	return true
 }
 
-// stream returns the stream that the subject names, or responds that it does not exist.
-func (r *request) stream() *Stream {
-	s := r.tenant.stream([]byte(r.to.Stream))
-	if s == nil {
+// partition returns the stream that the subject names, or responds that it does not exist.
+func (r *request) partition() *Partition {
+	p := r.tenant.partition([]byte(r.to.Stream))
+	if p == nil {
 		r.fail(jsapi.ErrStreamNotFound)
 	}
-	return s
+	return p
 }
 
 // on continues the request in the loop of the stream.
-func (r *request) on(s *Stream, run func()) {
-	r.loop = s
-	s.enqueue(r.who, op{run: run, refuse: func(why *jsapi.Error) { r.declined(s, why) }})
+func (r *request) on(p *Partition, run func()) {
+	r.loop = p
+	p.enqueue(r.who, op{run: run, refuse: func(why *jsapi.Error) { r.declined(p, why) }})
 }
 
 // onLatest is on for requests that have to see everything that was acknowledged before, on any server.
-func (r *request) onLatest(s *Stream, run func()) {
-	log := s.log.Load()
+func (r *request) onLatest(p *Partition, run func()) {
+	log := p.log.Load()
 	if log == nil {
-		r.on(s, run)
+		r.on(p, run)
 		return
 	}
 	log.Read(func(ok bool) {
 		if ok {
-			r.anywhere(s, run)
+			r.anywhere(p, run)
 		} else {
 			r.fail(jsapi.ErrClusterNotAvail)
 		}
@@ -238,21 +238,21 @@ func (r *request) onLatest(s *Stream, run func()) {
 }
 
 // anywhere is on for requests that do not need the leader.
-func (r *request) anywhere(s *Stream, run func()) {
-	r.loop = s
-	s.enqueue(r.who, op{run: run, refuse: r.fail, anywhere: true})
+func (r *request) anywhere(p *Partition, run func()) {
+	r.loop = p
+	p.enqueue(r.who, op{run: run, refuse: r.fail, anywhere: true})
 }
 
 // withConsumer does the same for one consumer.
-func (r *request) withConsumer(run func(s *Stream, c *Consumer)) {
-	s := r.stream()
-	if s == nil {
+func (r *request) withConsumer(run func(p *Partition, c *Consumer)) {
+	p := r.partition()
+	if p == nil {
 		return
 	}
-	r.on(s, func() {
-		r.inTurn(s, r.to.Consumer, func() {
-			if c := s.leader.consumer(r.to.Consumer); c != nil {
-				run(s, c)
+	r.on(p, func() {
+		r.inTurn(p, r.to.Consumer, func() {
+			if c := p.leader.consumer(r.to.Consumer); c != nil {
+				run(p, c)
 			} else {
 				r.fail(jsapi.ErrConsumerNotFound)
 			}
@@ -263,7 +263,7 @@ func (r *request) withConsumer(run func(s *Stream, c *Consumer)) {
 func (r *request) accountInfo() {
 	t := r.tenant
 	r.later(func(ctx context.Context) {
-		total := t.totals(ctx)
+		total := t.totalUsage(ctx)
 		tier := jsapi.Tier{Memory: total.Memory, Storage: total.Storage, Consumers: total.Consumers}
 		var tiers map[string]jsapi.Tier
 		if l := t.limits.Load(); l != nil {
@@ -299,7 +299,7 @@ func (t *tenant) tiers(l *jsapi.AccountLimits) map[string]jsapi.Tier {
 // scope is what the rules for streams have to know about the account.
 func (t *tenant) scope(pedantic bool) *jsapi.StreamScope {
 	return &jsapi.StreamScope{
-		Pedantic: pedantic, Clustered: t.engine.shared != nil, Beside: t.engine.neighbour.Load() != nil, Limits: t.limits.Load(), DuplicatesMax: t.engine.limits.Load().Duplicates,
+		Pedantic: pedantic, Clustered: t.engine.cluster != nil, Beside: t.engine.neighbour.Load() != nil, Limits: t.limits.Load(), DuplicatesMax: t.engine.limits.Load().Duplicates,
 		Others: func(yield func(*jsapi.StreamConfig) bool) {
 			for _, c := range t.configs() {
 				if !yield(c) {

@@ -15,14 +15,14 @@ import (
 )
 
 // clusterCalls are about the servers of a cluster.
-var clusterCalls = map[jsapi.Call]func(*request, *meta){
+var clusterCalls = map[jsapi.Call]func(*request, *Group){
 	jsapi.StreamStepDown:          (*request).stepDownStream,
 	jsapi.ConsumerStepDown:        (*request).stepDownConsumer,
 	jsapi.StreamPeerRemove:        (*request).removePeer,
 	jsapi.StreamPeerEvacuate:      (*request).removePeer,
 	jsapi.StreamCancelMove:        (*request).cancelMove,
-	jsapi.ConsumerPeerRemove:      (*request).keepConsumer,
-	jsapi.ConsumerPeerEvacuate:    (*request).keepConsumer,
+	jsapi.ConsumerPeerRemove:      (*request).refuseConsumerMove,
+	jsapi.ConsumerPeerEvacuate:    (*request).refuseConsumerMove,
 	jsapi.MetaStepDown:            (*request).stepDownMeta,
 	jsapi.MetaRescueCall:          (*request).rescueMeta,
 	jsapi.ServerRemove:            (*request).removeServer,
@@ -40,8 +40,8 @@ var forSystem = map[jsapi.Call]bool{
 // success responds to a call that returns nothing.
 func (r *request) success() { r.answer(&jsapi.Done{Response: r.head(nil), Success: true}) }
 
-// object parses a request whose body is optional. Anything that is not JSON counts as missing, as with nats-server.
-func (r *request) object(into any) bool {
+// decodeOptional parses a request whose body is optional. Anything that is not JSON counts as missing, as with nats-server.
+func (r *request) decodeOptional(into any) bool {
 	if body := bytes.TrimSpace(r.msg.Payload); len(body) == 0 || body[0] != '{' {
 		return true
 	}
@@ -68,14 +68,14 @@ func (e *Engine) successor(log *consensus.Log, servers map[consensus.Node]consen
 		}
 		if name := e.serverName(node); prefer.Preferred != "" && name != prefer.Preferred {
 			continue
-		} else if node == e.shared.self {
+		} else if node == e.cluster.self {
 			if prefer.Preferred != "" {
 				return nil, noPeers("preferred server %q is already leader", name)
 			}
 			continue
 		}
 		known = true
-		if !r.Learner && current(r) && e.up(node) && e.meta().matches(node, prefer) {
+		if !r.Learner && current(r) && e.up(node) && e.group().Matches(node, prefer) {
 			next = r.Replica
 		}
 	}
@@ -88,31 +88,31 @@ func (e *Engine) successor(log *consensus.Log, servers map[consensus.Node]consen
 	return func() { log.HandOverTo(next) }, nil
 }
 
-// matches reports whether a server is in the required cluster and has the required tags.
-func (m *meta) matches(node consensus.Node, p *jsapi.Placement) bool {
-	s := m.server(node)
+// Matches reports whether a server is in the required cluster and has the required tags.
+func (g *Group) Matches(node consensus.Node, p *jsapi.Placement) bool {
+	s := g.Server(node)
 	return s != nil && (p.Cluster == "" || p.Cluster == s.Cluster) && !slices.ContainsFunc(p.Tags, func(tag string) bool {
 		return !slices.ContainsFunc(s.Tags, func(t string) bool { return strings.EqualFold(t, tag) })
 	})
 }
 
-func (r *request) stepDownStream(*meta) {
+func (r *request) stepDownStream(*Group) {
 	var q jsapi.StepDownRequest
-	if s := r.stream(); s != nil && r.object(&q) {
-		r.on(s, func() { r.stepDown(s, q.Placement) })
+	if p := r.partition(); p != nil && r.decodeOptional(&q) {
+		r.on(p, func() { r.stepDown(p, q.Placement) })
 	}
 }
 
 // stepDown makes another server lead the stream. Before that, it records what the consumers have delivered. It runs in
 // the loop.
-func (r *request) stepDown(s *Stream, prefer *jsapi.Placement) {
-	if log := s.log.Load(); log != nil {
-		handOver, err := s.engine.successor(log, s.entry.Load().locate(), prefer)
+func (r *request) stepDown(p *Partition, prefer *jsapi.Placement) {
+	if log := p.log.Load(); log != nil {
+		handOver, err := p.engine.successor(log, p.assignment.Load().Locations(), prefer)
 		if err != nil {
 			r.fail(err)
 			return
 		}
-		s.leader.handOver(handOver)
+		p.leader.handOver(handOver)
 	}
 	r.success()
 }
@@ -122,27 +122,27 @@ func (r *request) stepDown(s *Stream, prefer *jsapi.Placement) {
 const consumerMoves = 10 * time.Second
 
 // stepDownConsumer moves the leader of the consumer's stream, because it also leads the consumer.
-func (r *request) stepDownConsumer(*meta) {
+func (r *request) stepDownConsumer(*Group) {
 	var q jsapi.StepDownRequest
-	if !r.object(&q) {
+	if !r.decodeOptional(&q) {
 		return
 	}
-	r.withConsumer(func(s *Stream, _ *Consumer) {
-		led := time.Unix(0, s.ledSince.Load())
-		if time.Since(led) < consumerMoves && led.Sub(s.entry.Load().Created) > consumerMoves {
-			r.fail(noPeers("consumers have the leader of their stream, and that of %q has just changed", s.name))
+	r.withConsumer(func(p *Partition, _ *Consumer) {
+		led := time.Unix(0, p.ledSince.Load())
+		if time.Since(led) < consumerMoves && led.Sub(p.assignment.Load().Created) > consumerMoves {
+			r.fail(noPeers("consumers have the leader of their stream, and that of %q has just changed", p.name))
 			return
 		}
-		r.stepDown(s, q.Placement)
+		r.stepDown(p, q.Placement)
 	})
 }
 
-func (r *request) stepDownMeta(m *meta) {
+func (r *request) stepDownMeta(g *Group) {
 	var q jsapi.StepDownRequest
-	if !r.object(&q) {
+	if !r.decodeOptional(&q) {
 		return
 	}
-	handOver, err := m.engine.successor(m.log, nil, q.Placement)
+	handOver, err := g.engine.successor(g.log, nil, q.Placement)
 	if err != nil {
 		r.fail(err)
 		return
@@ -151,26 +151,26 @@ func (r *request) stepDownMeta(m *meta) {
 	r.success()
 }
 
-// entry returns the stream that the request is about.
-func (r *request) entry(m *meta) *entry {
+// assignment returns the stream that the request is about.
+func (r *request) assignment(g *Group) *Assignment {
 	account := r.tenant.account.Name
 	if r.to.Account != "" {
 		account = r.to.Account
-		if !m.engine.Serves(account) {
+		if !g.engine.Serves(account) {
 			r.fail(jsapi.ErrNoAccount)
 			return nil
 		}
 	}
-	e := m.named(account, r.to.Stream)
-	if e == nil {
+	a := g.Lookup(account, r.to.Stream)
+	if a == nil {
 		r.fail(jsapi.ErrStreamNotFound)
 	}
-	return e
+	return a
 }
 
 // peer returns the server with a name, if it has a replica of the stream.
-func (e *Engine) peer(entry *entry, name string) (consensus.Node, bool) {
-	for _, c := range entry.Replicas {
+func (e *Engine) peer(a *Assignment, name string) (consensus.Node, bool) {
+	for _, c := range a.Replicas {
 		if e.serverName(c.Server) == name || peerID(c.Server) == name {
 			return c.Server, true
 		}
@@ -179,32 +179,32 @@ func (e *Engine) peer(entry *entry, name string) (consensus.Node, bool) {
 }
 
 // removePeer moves a stream away from a server.
-func (r *request) removePeer(m *meta) {
+func (r *request) removePeer(g *Group) {
 	var q jsapi.PeerRequest
-	old := r.entry(m)
-	if old == nil || !r.object(&q) {
+	old := r.assignment(g)
+	if old == nil || !r.decodeOptional(&q) {
 		return
 	}
 	if q.Peer == "" {
 		r.fail(jsapi.ErrBadRequest)
 		return
 	}
-	r.place(m, old, func(old *entry) (*entry, *jsapi.Error) {
-		leave, ok := m.engine.peer(old, q.Peer)
+	r.place(g, old, func(old *Assignment) (*Assignment, *jsapi.Error) {
+		leave, ok := g.engine.peer(old, q.Peer)
 		if !ok {
 			return nil, jsapi.ErrClusterPeerNotMember
 		}
-		next, err := m.engine.relocate(old, old.Config, leave)
+		next, err := g.engine.relocate(old, old.Config, leave)
 		if err != nil {
 			return nil, jsapi.ErrPeerRemap
 		}
 		return next, nil
-	}, func(*entry) { r.success() })
+	}, func(*Assignment) { r.success() })
 }
 
 // place gives a stream new replicas.
-func (r *request) place(m *meta, old *entry, how func(old *entry) (*entry, *jsapi.Error), then func(next *entry)) {
-	next, err := m.revise(old, how)
+func (r *request) place(g *Group, old *Assignment, how func(old *Assignment) (*Assignment, *jsapi.Error), then func(next *Assignment)) {
+	next, err := g.Revise(old, how)
 	if err != nil {
 		r.fail(refusalOf(err, jsapi.ErrStreamUpdate))
 		return
@@ -212,17 +212,17 @@ func (r *request) place(m *meta, old *entry, how func(old *entry) (*entry, *jsap
 	then(next)
 }
 
-// revise makes the servers agree on the next revision of a stream, which how derives from the last one. If another
+// Revise makes the servers agree on the next revision of a stream, which how derives from the last one. If another
 // change comes first, it calls how again.
-func (m *meta) revise(old *entry, how func(old *entry) (*entry, *jsapi.Error)) (*entry, error) {
+func (g *Group) Revise(old *Assignment, how func(old *Assignment) (*Assignment, *jsapi.Error)) (*Assignment, error) {
 	for {
 		next, refused := how(old)
 		if refused != nil {
 			return nil, refused
 		}
-		err := m.give(m.engine.tasks.Context(), &order{Stream: next})
-		now := m.stream(old.ID)
-		if !errors.Is(err, errRevision) || now == nil || now.Deleted || now.Revision == old.Revision {
+		err := g.Propose(g.engine.tasks.Context(), &Command{Stream: next})
+		now := g.Stream(old.ID)
+		if !errors.Is(err, ErrRevision) || now == nil || now.Deleted || now.Revision == old.Revision {
 			return next, err
 		}
 		old = now
@@ -230,7 +230,7 @@ func (m *meta) revise(old *entry, how func(old *entry) (*entry, *jsapi.Error)) (
 }
 
 // relocate chooses new replicas for a stream that has to leave servers, or whose requirements have changed.
-func (e *Engine) relocate(old *entry, config *jsapi.StreamConfig, leave ...consensus.Node) (*entry, *jsapi.Error) {
+func (e *Engine) relocate(old *Assignment, config *jsapi.StreamConfig, leave ...consensus.Node) (*Assignment, *jsapi.Error) {
 	next := *old
 	next.Config, next.Revision = config, old.Revision+1
 	if err := e.replace(&next, old, leave...); err != nil {
@@ -239,24 +239,24 @@ func (e *Engine) relocate(old *entry, config *jsapi.StreamConfig, leave ...conse
 	return &next, nil
 }
 
-// keepConsumer answers requests that only make sense for consumers with their own replicas.
-func (r *request) keepConsumer(*meta) {
-	r.withConsumer(func(*Stream, *Consumer) { r.fail(jsapi.ErrPeerRemap) })
+// refuseConsumerMove answers requests that only make sense for consumers with their own replicas.
+func (r *request) refuseConsumerMove(*Group) {
+	r.withConsumer(func(*Partition, *Consumer) { r.fail(jsapi.ErrPeerRemap) })
 }
 
-func (r *request) moveStream(m *meta) {
+func (r *request) moveStream(g *Group) {
 	var q jsapi.StreamMoveRequest
-	old := r.entry(m)
-	if old == nil || !r.object(&q) {
+	old := r.assignment(g)
+	if old == nil || !r.decodeOptional(&q) {
 		return
 	}
-	r.place(m, old, func(old *entry) (*entry, *jsapi.Error) {
+	r.place(g, old, func(old *Assignment) (*Assignment, *jsapi.Error) {
 		if old.Move != nil {
 			return nil, jsapi.ErrStreamMoveInProgress
 		}
 		var leave []consensus.Node
 		if q.Server != "" {
-			node, ok := m.engine.peer(old, q.Server)
+			node, ok := g.engine.peer(old, q.Server)
 			if !ok {
 				return nil, jsapi.ErrClusterPeerNotMember
 			}
@@ -266,17 +266,17 @@ func (r *request) moveStream(m *meta) {
 		if q.Cluster != "" || len(q.Tags) > 0 {
 			config.Placement = &jsapi.Placement{Cluster: q.Cluster, Tags: q.Tags}
 		}
-		return m.engine.relocate(old, &config, leave...)
+		return g.engine.relocate(old, &config, leave...)
 	}, r.answerMoved)
 }
 
 // cancelMove returns a stream to where it was.
-func (r *request) cancelMove(m *meta) {
-	old := r.entry(m)
+func (r *request) cancelMove(g *Group) {
+	old := r.assignment(g)
 	if old == nil {
 		return
 	}
-	r.place(m, old, func(old *entry) (*entry, *jsapi.Error) {
+	r.place(g, old, func(old *Assignment) (*Assignment, *jsapi.Error) {
 		if old.Move == nil {
 			return nil, jsapi.ErrStreamReconfigureNotInProgress
 		}
@@ -293,14 +293,14 @@ func (r *request) cancelMove(m *meta) {
 }
 
 // answerMoved responds with the info from the stream's leader.
-func (r *request) answerMoved(e *entry) {
+func (r *request) answerMoved(a *Assignment) {
 	r.later(func(ctx context.Context) {
 		engine := r.tenant.engine
 		engine.mu.RLock()
-		t := engine.tenants[e.Account]
+		t := engine.tenants[a.Account]
 		engine.mu.RUnlock()
-		infos, _ := t.details(ctx, []string{e.Config.Name})
-		if i := infos[e.Config.Name]; i != nil {
+		infos, _ := t.streamInfos(ctx, []string{a.Config.Name})
+		if i := infos[a.Config.Name]; i != nil {
 			r.answer(&jsapi.StreamResponse{Response: r.head(nil), StreamInfo: i})
 			return
 		}
@@ -308,28 +308,28 @@ func (r *request) answerMoved(e *entry) {
 	})
 }
 
-// find returns a server by its name, or by the number that users see. A server that has lost its disk leaves another
+// FindServer returns a server by its name, or by the number that users see. A server that has lost its disk leaves another
 // one with its name in the roster; up says which of the two to return.
-func (m *meta) find(q *jsapi.ServerPeerRequest, up bool) (found *server) {
-	for _, s := range m.servers() {
+func (g *Group) FindServer(q *jsapi.ServerPeerRequest, up bool) (found *Server) {
+	for _, s := range g.Servers() {
 		switch {
 		case q.Peer != "" && peerID(s.Node) == q.Peer:
 			return s
-		case q.Peer == "" && s.Name == q.Server && (found == nil || m.engine.up(s.Node) == up):
+		case q.Peer == "" && s.Name == q.Server && (found == nil || g.engine.up(s.Node) == up):
 			found = s
 		}
 	}
 	return found
 }
 
-// theServer returns the server that a request is about.
-func (r *request) theServer(m *meta, up bool) *server {
+// server returns the server that a request is about.
+func (r *request) server(g *Group, up bool) *Server {
 	var q jsapi.ServerPeerRequest
 	if err := json.Unmarshal(r.msg.Payload, &q); err != nil || q.Server == "" && q.Peer == "" {
 		r.fail(jsapi.ErrBadRequest)
 		return nil
 	}
-	s := m.find(&q, up)
+	s := g.FindServer(&q, up)
 	if s == nil {
 		r.fail(jsapi.ErrClusterServerNotMember)
 	}
@@ -337,34 +337,34 @@ func (r *request) theServer(m *meta, up bool) *server {
 }
 
 // removeServer removes a server that will never come back. Its streams get replicas on other servers, if there is room.
-func (r *request) removeServer(m *meta) {
-	s := r.theServer(m, false)
+func (r *request) removeServer(g *Group) {
+	s := r.server(g, false)
 	if s == nil {
 		return
 	}
-	if risk := m.risk(s.Node); risk != "" && !m.accepts(s.Node) {
+	if risk := g.RemovalRisk(s.Node); risk != "" && !g.ConfirmRemoval(s.Node) {
 		r.fail(noPeers("%s", risk))
 		return
 	}
-	id := m.engine.publicID(s.Node)
-	if err := m.give(m.engine.tasks.Context(), &order{Remove: s.Node}); err != nil {
+	id := g.engine.publicID(s.Node)
+	if err := g.Propose(g.engine.tasks.Context(), &Command{Remove: s.Node}); err != nil {
 		r.fail(refusalOf(err, jsapi.ErrClusterNotAvail))
 		return
 	}
-	m.engine.evacuate(m, s.Node)
+	g.engine.evacuate(g, s.Node)
 	r.tenant.client.Publish(jsapi.SubjectServerRemoved, "", nil, marshal(&jsapi.ServerEvent{
-		Event: newEvent(jsapi.TypeServerRemoved), Server: s.Name, ServerID: id, Cluster: s.Cluster, Domain: m.engine.o.Domain,
+		Event: newEvent(jsapi.TypeServerRemoved), Server: s.Name, ServerID: id, Cluster: s.Cluster, Domain: g.engine.o.Domain,
 	}))
 	r.success()
 }
 
 // evacuateServer moves all streams away from a server that stays in the cluster.
-func (r *request) evacuateServer(m *meta) {
-	s := r.theServer(m, true)
+func (r *request) evacuateServer(g *Group) {
+	s := r.server(g, true)
 	if s == nil {
 		return
 	}
-	if m.engine.evacuate(m, s.Node) > 0 {
+	if g.engine.evacuate(g, s.Node) > 0 {
 		r.fail(jsapi.ErrPeerRemap)
 		return
 	}
@@ -373,30 +373,30 @@ func (r *request) evacuateServer(m *meta) {
 
 // evacuate moves the replicas on a server to other servers. It returns how many have to stay because no other server is
 // available.
-func (e *Engine) evacuate(m *meta, node consensus.Node) (left int) {
-	for _, old := range m.streams() {
-		if !slices.ContainsFunc(old.Replicas, func(c copyOf) bool { return c.Server == node }) {
+func (e *Engine) evacuate(g *Group, node consensus.Node) (left int) {
+	for _, old := range g.Streams() {
+		if !slices.ContainsFunc(old.Replicas, func(c ReplicaRef) bool { return c.Server == node }) {
 			continue
 		}
-		if !e.up(node) && !slices.ContainsFunc(slices.Concat(old.Replicas, old.Leaving), func(c copyOf) bool { return c.Server != node }) {
+		if !e.up(node) && !slices.ContainsFunc(slices.Concat(old.Replicas, old.Leaving), func(c ReplicaRef) bool { return c.Server != node }) {
 			left++ // there is no other replica to copy
 			continue
 		}
-		_, err := m.revise(old, func(old *entry) (*entry, *jsapi.Error) { return e.relocate(old, old.Config, node) })
-		if err != nil && !errors.Is(err, errNotThere) {
+		_, err := g.Revise(old, func(old *Assignment) (*Assignment, *jsapi.Error) { return e.relocate(old, old.Config, node) })
+		if err != nil && !errors.Is(err, ErrDeleted) {
 			left++
 		}
 	}
 	return left
 }
 
-// streams are the streams of all accounts.
-func (m *meta) streams() (list []*entry) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	for _, e := range m.roster.Streams {
-		if !e.Deleted {
-			list = append(list, e)
+// Streams are the streams of all accounts.
+func (g *Group) Streams() (list []*Assignment) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for _, a := range g.state.Streams {
+		if !a.Deleted {
+			list = append(list, a)
 		}
 	}
 	return list

@@ -18,7 +18,7 @@ import (
 )
 
 func (r *request) createConsumer() {
-	s := r.tenant.stream([]byte(r.to.Stream))
+	p := r.tenant.partition([]byte(r.to.Stream))
 	var q jsapi.CreateConsumerRequest
 	if !r.decode(&q) {
 		return
@@ -27,7 +27,7 @@ func (r *request) createConsumer() {
 		r.fail(err)
 		return
 	}
-	if s == nil {
+	if p == nil {
 		r.fail(jsapi.ErrStreamNotFound)
 		return
 	}
@@ -36,7 +36,7 @@ func (r *request) createConsumer() {
 		q.Config.Name = newID()[:8]
 	}
 	barred := q.Config.Push() && !r.mayDeliver(q.Config.DeliverSubject)
-	r.on(s, func() { r.inTurn(s, q.Config.Name, func() { r.setConsumer(s, &q, unnamed, barred) }) })
+	r.on(p, func() { r.inTurn(p, q.Config.Name, func() { r.setConsumer(p, &q, unnamed, barred) }) })
 }
 
 // requester is a connection with known permissions: a client of this server.
@@ -70,19 +70,19 @@ func (r *request) mayDeliver(to string) bool {
 
 // setConsumer creates or changes a consumer. barred: the client may not direct deliveries to the requested subject,
 // unless they already go there. It runs in the loop.
-func (r *request) setConsumer(s *Stream, q *jsapi.CreateConsumerRequest, unnamed, barred bool) {
+func (r *request) setConsumer(p *Partition, q *jsapi.CreateConsumerRequest, unnamed, barred bool) {
 	c := &q.Config
-	identity := jsapi.Identity(s.entry.Load().Created)
+	identity := jsapi.Identity(p.assignment.Load().Created)
 	if want := wire.Field(r.msg.Header, jsapi.HdrStreamIdentity); len(want) > 0 && string(want) != identity {
 		r.fail(jsapi.ErrConsumerStreamIdentityMismatch.With(identity))
 		return
 	}
 	if c.Direct && c.Sourcing {
-		r.forCopies(s, c)
+		r.adaptForSourcing(p, c)
 	}
-	old := s.leader.consumer(c.Name)
+	old := p.leader.consumer(c.Name)
 	again := old != nil && c.Sourcing && c.Durable != "" // a copying stream continues on another subject
-	scope := s.consumerScope(q.Pedantic)
+	scope := p.consumerScope(q.Pedantic)
 	var refused *jsapi.Error
 	switch {
 	case again:
@@ -116,31 +116,31 @@ func (r *request) setConsumer(s *Stream, q *jsapi.CreateConsumerRequest, unnamed
 			return
 		}
 	}
-	command := replica.AppendSet(replica.ConsumerCommand(s.now()), c.Name, &saved)
+	command := replica.AppendSet(replica.ConsumerCommand(p.now()), c.Name, &saved)
 	if again {
 		command = replica.AppendState(command, c.Name, consumer.AppendReset(nil, old.State.Floor.Stream+1))
 	}
-	r.changeConsumer(s, c, command, func(stream.Result) {
-		made := s.leader.consumer(c.Name)
+	r.changeConsumer(p, c, command, func(stream.Result) {
+		made := p.leader.consumer(c.Name)
 		if made == nil {
 			r.fail(jsapi.ErrConsumerNotFound) // the next command deleted it
 			return
 		}
 		if old == nil {
-			s.tenant.consumerAction("create", made)
+			p.tenant.adviseConsumer("create", made)
 			if until := c.PauseUntil; until != nil && until.After(time.Now()) {
-				made.announcePause(true, *until)
+				made.advisePause(true, *until)
 			}
 		}
 		r.answerConsumer(made)
-		s.pub.FlushAll() // the client prepares while its first messages are on their way
+		p.pub.FlushAll() // the client prepares while its first messages are on their way
 	})
 }
 
-// forCopies adapts a consumer for another stream that copies this one. If messages are kept until they are
+// adaptForSourcing adapts a consumer for another stream that copies this one. If messages are kept until they are
 // acknowledged, the copying stream has to acknowledge them, otherwise those that it has not received yet would be lost.
-func (r *request) forCopies(s *Stream, c *jsapi.ConsumerConfig) {
-	if s.replica.Machine.Config().Retention == jsapi.RetainLimits {
+func (r *request) adaptForSourcing(p *Partition, c *jsapi.ConsumerConfig) {
+	if p.replica.Machine.Config().Retention == jsapi.RetainLimits {
 		c.Name += "-" + newID()[:8] // the previous one may still exist
 		return
 	}
@@ -154,13 +154,13 @@ func (r *request) answerConsumer(c *Consumer) {
 }
 
 // identify adds the identity of the stream to the response, if the request asks for it.
-func (r *request) identify(s *Stream) {
+func (r *request) identify(p *Partition) {
 	if bytes.Contains(r.msg.Header, []byte(jsapi.HdrStreamIdentity)) {
-		r.header = append(appendField([]byte("NATS/1.0\r\n"), jsapi.HdrStreamIdentity, jsapi.Identity(s.entry.Load().Created)), "\r\n"...)
+		r.header = append(appendField([]byte("NATS/1.0\r\n"), jsapi.HdrStreamIdentity, jsapi.Identity(p.assignment.Load().Created)), "\r\n"...)
 	}
 }
 
-func (t *tenant) consumerAction(action string, c *Consumer) {
+func (t *tenant) adviseConsumer(action string, c *Consumer) {
 	prefix := jsapi.SubjectConsumerCreated
 	if action == "delete" {
 		prefix = jsapi.SubjectConsumerDeleted
@@ -171,18 +171,18 @@ func (t *tenant) consumerAction(action string, c *Consumer) {
 }
 
 // consumerScope is what the rules for consumers have to know about the stream.
-func (s *Stream) consumerScope(pedantic bool) *jsapi.ConsumerScope {
-	l, limits := s.engine.limits.Load(), s.tenant.limits.Load().For(s.replica.Machine.Config().Replicas)
+func (p *Partition) consumerScope(pedantic bool) *jsapi.ConsumerScope {
+	l, limits := p.engine.limits.Load(), p.tenant.limits.Load().For(p.replica.Machine.Config().Replicas)
 	scope := &jsapi.ConsumerScope{
-		Pedantic: pedantic, Clustered: s.engine.shared != nil, Stream: s.replica.Machine.Config(),
+		Pedantic: pedantic, Clustered: p.engine.cluster != nil, Stream: p.replica.Machine.Config(),
 		AckPendingMax: l.AckPending, RequestBatchMax: l.RequestBatch, ConsumersUsual: l.Consumers,
 		Others: func(yield func(*jsapi.ConsumerConfig) bool) {
-			for _, c := range s.replica.Consumers.ByName {
-				if s.leader.making[c.Name] == nil && !yield(c.Saved.Config) {
+			for _, c := range p.replica.Consumers.ByName {
+				if p.leader.pendingConsumers[c.Name] == nil && !yield(c.Saved.Config) {
 					return
 				}
 			}
-			for _, m := range s.leader.making {
+			for _, m := range p.leader.pendingConsumers {
 				if !yield(m.config) {
 					return
 				}
@@ -200,13 +200,13 @@ func (s *Stream) consumerScope(pedantic bool) *jsapi.ConsumerScope {
 
 // info describes a consumer to users. It runs in the loop.
 func (c *Consumer) info(answers bool) *jsapi.ConsumerInfo {
-	s := c.stream
-	config := c.Saved.Config.FitTo(s.replica.Machine.Config())
-	i := &jsapi.ConsumerInfo{Stream: s.name, Name: c.Name, Created: c.Saved.Created, Cluster: s.clusterOf(config), Time: time.Now().UTC()}
-	c.dispatch.Keep(s.tenant.listens)
-	c.dispatch.Info(s.now(), s.replica.Store, i)
+	p := c.stream
+	config := c.Saved.Config.FitTo(p.replica.Machine.Config())
+	i := &jsapi.ConsumerInfo{Stream: p.name, Name: c.Name, Created: c.Saved.Created, Cluster: p.consumerClusterInfo(config), Time: time.Now().UTC()}
+	c.dispatch.Keep(p.tenant.listens)
+	c.dispatch.Info(p.now(), p.replica.Store, i)
 	if answers {
-		config.Metadata = jsapi.AnswerMetadata(config.Metadata, s.engine.o.Version)
+		config.Metadata = jsapi.AnswerMetadata(config.Metadata, p.engine.o.Version)
 	}
 	if c.Saved.Unnamed {
 		config.Name = ""
@@ -219,7 +219,7 @@ func (r *request) consumerInfo() {
 	if !r.empty() {
 		return
 	}
-	r.withConsumer(func(_ *Stream, c *Consumer) {
+	r.withConsumer(func(_ *Partition, c *Consumer) {
 		r.answer(&jsapi.ConsumerResponse{Response: r.head(nil), ConsumerInfo: c.info(true)})
 	})
 }
@@ -232,14 +232,14 @@ func (l *leader) visible() []*Consumer {
 }
 
 func (r *request) consumerNames() {
-	s := r.stream()
+	p := r.partition()
 	var q jsapi.Paging
-	if s == nil || !r.decode(&q) {
+	if p == nil || !r.decode(&q) {
 		return
 	}
-	r.on(s, func() {
+	r.on(p, func() {
 		var names []string
-		for _, c := range s.leader.visible() {
+		for _, c := range p.leader.visible() {
 			names = append(names, c.Name)
 		}
 		names, page := jsapi.PageOf(names, q.Offset, jsapi.NamesPageMax)
@@ -248,13 +248,13 @@ func (r *request) consumerNames() {
 }
 
 func (r *request) listConsumers() {
-	s := r.stream()
+	p := r.partition()
 	var q jsapi.Paging
-	if s == nil || !r.decode(&q) {
+	if p == nil || !r.decode(&q) {
 		return
 	}
-	r.on(s, func() {
-		list, page := jsapi.PageOf(s.leader.visible(), q.Offset, jsapi.ListPageMax)
+	r.on(p, func() {
+		list, page := jsapi.PageOf(p.leader.visible(), q.Offset, jsapi.ListPageMax)
 		answer := &jsapi.ConsumerListResponse{Response: r.head(nil), Page: page, Consumers: []*jsapi.ConsumerInfo{}}
 		for _, c := range list {
 			answer.Consumers = append(answer.Consumers, c.info(false))
@@ -267,9 +267,9 @@ func (r *request) deleteConsumer() {
 	if !r.empty() {
 		return
 	}
-	r.withConsumer(func(s *Stream, c *Consumer) {
-		r.changeConsumer(s, c.Saved.Config, replica.AppendDelete(replica.ConsumerCommand(s.now()), c.Name), func(stream.Result) {
-			s.tenant.consumerAction("delete", c)
+	r.withConsumer(func(p *Partition, c *Consumer) {
+		r.changeConsumer(p, c.Saved.Config, replica.AppendDelete(replica.ConsumerCommand(p.now()), c.Name), func(stream.Result) {
+			p.tenant.adviseConsumer("delete", c)
 			r.answer(&jsapi.Done{Response: r.head(nil), Success: true})
 		})
 	})
@@ -280,31 +280,31 @@ func (r *request) pauseConsumer() {
 	if !r.decode(&q) {
 		return
 	}
-	r.withConsumer(func(s *Stream, c *Consumer) {
-		now, until := s.now(), int64(0)
+	r.withConsumer(func(p *Partition, c *Consumer) {
+		now, until := p.now(), int64(0)
 		if !q.PauseUntil.IsZero() {
 			until = jsapi.Nanos(q.PauseUntil)
 		}
 		command := replica.AppendState(replica.ConsumerCommand(now), c.Name, consumer.AppendPause(nil, until))
 		before := c.State.PausedUntil
-		r.changeConsumer(s, c.Saved.Config, command, func(stream.Result) {
+		r.changeConsumer(p, c.Saved.Config, command, func(stream.Result) {
 			answer := &jsapi.PauseResponse{Response: r.head(nil), Paused: until > now, PauseUntil: q.PauseUntil.UTC()}
 			if until > now {
 				answer.PauseRemaining = time.Duration(until - now)
 			}
 			r.answer(answer)
 			if until != before {
-				c.announcePause(until > now, answer.PauseUntil)
+				c.advisePause(until > now, answer.PauseUntil)
 			}
 		})
 	})
 }
 
-// announcePause publishes that the consumer has been paused or resumed.
-func (c *Consumer) announcePause(paused bool, until time.Time) {
-	s := c.stream
-	s.tenant.client.Publish(jsapi.SubjectConsumerPause+s.name+"."+c.Name, "", nil, marshal(&jsapi.ConsumerPause{
-		Event: newEvent(jsapi.TypeConsumerPause), Stream: s.name, Consumer: c.Name, Paused: paused, PauseUntil: until, Domain: s.engine.o.Domain,
+// advisePause publishes that the consumer has been paused or resumed.
+func (c *Consumer) advisePause(paused bool, until time.Time) {
+	p := c.stream
+	p.tenant.client.Publish(jsapi.SubjectConsumerPause+p.name+"."+c.Name, "", nil, marshal(&jsapi.ConsumerPause{
+		Event: newEvent(jsapi.TypeConsumerPause), Stream: p.name, Consumer: c.Name, Paused: paused, PauseUntil: until, Domain: p.engine.o.Domain,
 	}))
 }
 
@@ -314,7 +314,7 @@ func (r *request) unpinConsumer() {
 		r.fail(jsapi.ErrInvalidJSON.With(err))
 		return
 	}
-	r.withConsumer(func(s *Stream, c *Consumer) {
+	r.withConsumer(func(p *Partition, c *Consumer) {
 		switch config := c.Saved.Config; {
 		case q.Group == "":
 			r.fail(jsapi.ErrInvalidJSON.With("consumer group not specified"))
@@ -336,34 +336,34 @@ func (r *request) resetConsumer() {
 		r.fail(err)
 		return
 	}
-	r.withConsumer(func(s *Stream, c *Consumer) {
+	r.withConsumer(func(p *Partition, c *Consumer) {
 		if q.Positions != nil {
-			r.goOn(s, c, q.Positions)
+			r.resumeAt(p, c, q.Positions)
 			return
 		}
-		seq, refused := c.State.Resets(c.Saved.Config, s.replica.Store, q.Seq)
+		seq, refused := c.State.Resets(c.Saved.Config, p.replica.Store, q.Seq)
 		if refused != nil {
 			r.fail(refused)
 			return
 		}
 		// The latest acknowledgements go into the log first. Otherwise their messages would stay in a work queue.
-		s.leader.reportNow(s.now())
-		if q.Seq == 0 && s.leader.delayed.command == nil {
+		p.leader.reportNow(p.now())
+		if q.Seq == 0 && p.leader.delayed.command == nil {
 			seq = max(seq, c.dispatch.AckFloor()+1)
 		}
-		command := replica.AppendState(replica.ConsumerCommand(s.now()), c.Name, consumer.AppendReset(nil, seq))
-		r.changeConsumer(s, c.Saved.Config, command, func(stream.Result) {
-			r.identify(s)
+		command := replica.AppendState(replica.ConsumerCommand(p.now()), c.Name, consumer.AppendReset(nil, seq))
+		r.changeConsumer(p, c.Saved.Config, command, func(stream.Result) {
+			r.identify(p)
 			r.answer(&jsapi.ResetResponse{Response: r.head(nil), ConsumerInfo: c.info(true), ResetSeq: seq})
 		})
 	})
 }
 
-// goOn resets a consumer to the positions that it had elsewhere.
-func (r *request) goOn(s *Stream, c *Consumer, from *jsapi.Positions) {
+// resumeAt resets a consumer to the positions that it had elsewhere.
+func (r *request) resumeAt(p *Partition, c *Consumer, from *jsapi.Positions) {
 	positions := archive.Load(from)
 	state := c.State.GoOn(&positions)
-	r.changeConsumer(s, c.Saved.Config, replica.AppendWhole(replica.ConsumerCommand(s.now()), c.Name, &state), func(stream.Result) {
+	r.changeConsumer(p, c.Saved.Config, replica.AppendWhole(replica.ConsumerCommand(p.now()), c.Name, &state), func(stream.Result) {
 		r.answer(&jsapi.ResetResponse{Response: r.head(nil), ConsumerInfo: c.info(true), ResetSeq: state.Floor.Stream + 1})
 	})
 }

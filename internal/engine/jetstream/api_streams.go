@@ -27,35 +27,35 @@ func (r *request) createStream() {
 		r.fail(err)
 		return
 	}
-	if m := t.engine.meta(); m != nil {
-		r.createShared(m, config)
+	if g := t.engine.group(); g != nil {
+		r.createClustered(g, config)
 		return
 	}
-	s := t.stream([]byte(config.Name))
-	if s != nil {
-		if !jsapi.SameStream(config, s.entry.Load().Config) {
+	p := t.partition([]byte(config.Name))
+	if p != nil {
+		if !jsapi.SameStream(config, p.assignment.Load().Config) {
 			r.fail(jsapi.ErrStreamNameExist)
 			return
 		}
-		r.anywhere(s, func() { r.answerCreated(s) })
+		r.anywhere(p, func() { r.answerCreated(p) })
 		return
 	}
 	if err := t.reserve(config, nil); err != nil {
 		r.fail(err)
 		return
 	}
-	e := &entry{ID: journal.ID(rand.Uint64()), Account: t.account.Name, Created: time.Now().UTC(), Config: config}
-	s, err := t.create(e, nil)
+	a := &Assignment{ID: journal.ID(rand.Uint64()), Account: t.account.Name, Created: time.Now().UTC(), Config: config}
+	p, err := t.create(a, nil)
 	if err != nil {
 		r.fail(jsapi.ErrStreamCreate.With(err))
 		return
 	}
 	t.client.Publish(jsapi.SubjectStreamCreated+config.Name, "", nil, t.streamAction("create", config.Name))
-	r.anywhere(s, func() { r.answerCreated(s) })
+	r.anywhere(p, func() { r.answerCreated(p) })
 }
 
-func (r *request) answerCreated(s *Stream) {
-	info := s.info(true)
+func (r *request) answerCreated(p *Partition) {
+	info := p.info(true)
 	info.Domain = "" // the form that clients know
 	r.answer(&jsapi.StreamCreateResponse{Response: r.head(nil), StreamInfo: info, DidCreate: true})
 }
@@ -69,12 +69,12 @@ func (r *request) updateStream() {
 	if !r.decode(&q) || !r.allowsDeadLetter(&q.StreamConfig) {
 		return
 	}
-	s := r.tenant.stream([]byte(r.to.Stream))
-	if s == nil || q.Name != r.to.Stream {
+	p := r.tenant.partition([]byte(r.to.Stream))
+	if p == nil || q.Name != r.to.Stream {
 		err := jsapi.CheckStreamAlone(&q.StreamConfig, r.tenant.scope(q.Pedantic))
 		switch {
 		case err != nil:
-		case s == nil && q.Name == r.to.Stream:
+		case p == nil && q.Name == r.to.Stream:
 			err = jsapi.ErrStreamNotFound
 		default:
 			err = jsapi.ErrStreamMismatch
@@ -82,14 +82,14 @@ func (r *request) updateStream() {
 		r.fail(err)
 		return
 	}
-	t, config, old := r.tenant, &q.StreamConfig, s.entry.Load()
-	if t.engine.shared != nil {
-		if old = t.engine.entered(s); old == nil { // the roster will list it soon
+	t, config, old := r.tenant, &q.StreamConfig, p.assignment.Load()
+	if t.engine.cluster != nil {
+		if old = t.engine.entered(p); old == nil { // the roster will list it soon
 			r.fail(jsapi.ErrClusterNotAvail)
 			return
 		}
 		if old.Deleted {
-			r.leaveToSuccessor(t.engine.meta())
+			r.leaveToSuccessor(t.engine.group())
 			return
 		}
 	}
@@ -97,12 +97,12 @@ func (r *request) updateStream() {
 		r.fail(err)
 		return
 	}
-	if names := s.beyond(config.ConsumerLimits); len(names) > 0 {
+	if names := p.ConsumersBeyond(config.ConsumerLimits); len(names) > 0 {
 		r.fail(jsapi.ErrStreamUpdate.With("change to limits violates consumers: " + strings.Join(names, ", ")))
 		return
 	}
-	if m := t.engine.meta(); m != nil {
-		r.updateShared(m, old, config, s.ledWith.Load())
+	if g := t.engine.group(); g != nil {
+		r.updateClustered(g, old, config, p.loggedRevision.Load())
 		return
 	}
 	if err := t.reserve(config, old.Config); err != nil {
@@ -111,21 +111,21 @@ func (r *request) updateStream() {
 	}
 	next := *old
 	next.Config = config
-	if err := t.update(s, &next); err != nil {
+	if err := t.update(p, &next); err != nil {
 		r.fail(jsapi.ErrStreamUpdate.With(err))
 		return
 	}
 	t.client.Publish(jsapi.SubjectStreamUpdated+config.Name, "", nil, t.streamAction("modify", config.Name))
-	r.anywhere(s, func() { r.answer(&jsapi.StreamResponse{Response: r.head(nil), StreamInfo: s.info(true)}) })
+	r.anywhere(p, func() { r.answer(&jsapi.StreamResponse{Response: r.head(nil), StreamInfo: p.info(true)}) })
 }
 
-// beyond names the consumers whose configuration exceeds limits.
-func (s *Stream) beyond(limits jsapi.ConsumerLimits) (names []string) {
+// ConsumersBeyond names the consumers whose configuration exceeds limits.
+func (p *Partition) ConsumersBeyond(limits jsapi.ConsumerLimits) (names []string) {
 	if limits == (jsapi.ConsumerLimits{}) {
 		return nil
 	}
-	s.ask(func() {
-		for _, c := range s.leader.visible() {
+	p.ask(func() {
+		for _, c := range p.leader.visible() {
 			if !limits.Allow(c.Saved.Config) {
 				names = append(names, c.Name)
 			}
@@ -138,27 +138,27 @@ func (r *request) deleteStream() {
 	if !r.empty() {
 		return
 	}
-	if m := r.tenant.engine.meta(); m != nil {
-		r.deleteShared(m)
+	if g := r.tenant.engine.group(); g != nil {
+		r.deleteClustered(g)
 		return
 	}
-	s := r.stream()
-	if s == nil {
+	p := r.partition()
+	if p == nil {
 		return
 	}
-	if err := r.tenant.remove(s); err != nil {
+	if err := r.tenant.remove(p); err != nil {
 		r.fail(jsapi.ErrStreamDelete.With(err))
 		return
 	}
-	r.tenant.client.Publish(jsapi.SubjectStreamDeleted+s.name, "", nil, r.tenant.streamAction("delete", s.name))
+	r.tenant.client.Publish(jsapi.SubjectStreamDeleted+p.name, "", nil, r.tenant.streamAction("delete", p.name))
 	r.answer(&jsapi.Done{Response: r.head(nil), Success: true})
 }
 
 // matching are the account's streams that store a subject, or all for "", by name.
-func (t *tenant) matching(subj string) []*Stream {
+func (t *tenant) matching(subj string) []*Partition {
 	list := t.list()
-	slices.SortFunc(list, func(a, b *Stream) int { return strings.Compare(a.name, b.name) })
-	return slices.DeleteFunc(list, func(s *Stream) bool { return !wants(s.entry.Load().Config, subj) })
+	slices.SortFunc(list, func(a, b *Partition) int { return strings.Compare(a.name, b.name) })
+	return slices.DeleteFunc(list, func(p *Partition) bool { return !wants(p.assignment.Load().Config, subj) })
 }
 
 // wants reports whether a stream stores a subject; "" is any.
@@ -196,11 +196,11 @@ func (r *request) listStreams() {
 	}
 	names, page := jsapi.PageOf(r.tenant.names(q.Subject), q.Offset, jsapi.ListPageMax)
 	r.later(func(ctx context.Context) {
-		infos, offline := r.tenant.details(ctx, names)
+		infos, offline := r.tenant.streamInfos(ctx, names)
 		answer := &jsapi.StreamListResponse{Response: r.head(nil), Page: page, Streams: []*jsapi.StreamInfo{}}
 		for _, name := range names {
 			if i := infos[name]; i != nil {
-				if r.tenant.engine.shared != nil {
+				if r.tenant.engine.cluster != nil {
 					i.Domain = "" // the form that clients know from clusters
 				}
 				answer.Streams = append(answer.Streams, i)
@@ -219,49 +219,49 @@ func (r *request) listStreams() {
 }
 
 func (r *request) streamInfo() {
-	s := r.stream()
-	if s == nil {
+	p := r.partition()
+	if p == nil {
 		return
 	}
 	var q jsapi.StreamInfoRequest
 	if !r.decode(&q) {
 		return
 	}
-	r.on(s, func() {
-		if r.outdated(s) {
+	r.on(p, func() {
+		if r.outdated(p) {
 			r.fail(jsapi.ErrClusterNotAvail)
 			return
 		}
-		answer := &jsapi.StreamInfoResponse{Response: r.head(nil), StreamInfo: s.info(true)}
+		answer := &jsapi.StreamInfoResponse{Response: r.head(nil), StreamInfo: p.info(true)}
 		if answer.Cluster == nil {
-			answer.Cluster = &jsapi.ClusterInfo{Leader: s.engine.o.Server}
+			answer.Cluster = &jsapi.ClusterInfo{Leader: p.engine.o.Server}
 		}
-		answer.Alternates = s.alternates()
+		answer.Alternates = p.alternates()
 		if q.DeletedDetails {
-			answer.State.Deleted = s.deleted()
+			answer.State.Deleted = p.deleted()
 		}
 		if q.SubjectsFilter != "" {
-			answer.State.Subjects, answer.Page = s.subjects(q.SubjectsFilter, q.Offset)
+			answer.State.Subjects, answer.Page = p.subjects(q.SubjectsFilter, q.Offset)
 		}
 		r.answer(answer)
 	})
 }
 
 // info describes a stream to users. It runs in the loop.
-func (s *Stream) info(answers bool) *jsapi.StreamInfo {
-	st, config := s.replica.Store.State(), s.settings()
-	i := &jsapi.StreamInfo{Config: *config, Created: s.entry.Load().Created, Domain: s.engine.o.Domain, Cluster: s.cluster(), Time: time.Now().UTC()}
+func (p *Partition) info(answers bool) *jsapi.StreamInfo {
+	st, config := p.replica.Store.State(), p.settings()
+	i := &jsapi.StreamInfo{Config: *config, Created: p.assignment.Load().Created, Domain: p.engine.o.Domain, Cluster: p.ClusterInfo(), Time: time.Now().UTC()}
 	if answers {
-		i.Config.Metadata = jsapi.AnswerMetadata(config.Metadata, s.engine.o.Version)
+		i.Config.Metadata = jsapi.AnswerMetadata(config.Metadata, p.engine.o.Version)
 	}
 	i.State = jsapi.StreamState{
 		Msgs: st.Msgs, Bytes: st.Bytes, FirstSeq: st.First, LastSeq: st.Last, FirstTime: moment(st.FirstTime), LastTime: moment(st.LastTime),
-		NumSubjects: st.Subjects, Consumers: s.replica.Consumers.Count(),
+		NumSubjects: st.Subjects, Consumers: p.replica.Consumers.Count(),
 	}
 	if st.Last == 0 {
 		i.State.FirstSeq = 0
 	}
-	if l := s.leader; l != nil {
+	if l := p.leader; l != nil {
 		for _, from := range l.sources {
 			if from.Mirror() {
 				i.Mirror = from.Info()
@@ -288,24 +288,24 @@ func moment(at int64) time.Time {
 const deletedMax = 1 << 20
 
 // deleted lists the sequences without a message, from the first message on.
-func (s *Stream) deleted() (list []uint64) {
-	err := s.replica.Store.Gaps(func(from, to uint64) bool {
+func (p *Partition) deleted() (list []uint64) {
+	err := p.replica.Store.Gaps(func(from, to uint64) bool {
 		for ; from <= to && len(list) < deletedMax; from++ {
 			list = append(list, from)
 		}
 		return len(list) < deletedMax
 	})
 	if err != nil {
-		s.replica.Fence(err)
+		p.replica.Fence(err)
 	}
 	return list
 }
 
 // subjects returns one page of the subjects that match filter, with their number of messages.
-func (s *Stream) subjects(filter string, offset int) (map[string]uint64, jsapi.Page) {
+func (p *Partition) subjects(filter string, offset int) (map[string]uint64, jsapi.Page) {
 	page := jsapi.Page{Offset: max(0, offset), Limit: jsapi.SubjectsPageMax}
 	list := map[string]uint64{}
-	s.replica.Store.Subjects(filter, func(name []byte, _, _, count uint64) bool {
+	p.replica.Store.Subjects(filter, func(name []byte, _, _, count uint64) bool {
 		if page.Total >= page.Offset && len(list) < page.Limit {
 			list[string(name)] = count
 		}
@@ -319,8 +319,8 @@ func (s *Stream) subjects(filter string, offset int) (map[string]uint64, jsapi.P
 }
 
 func (r *request) purge() {
-	s := r.stream()
-	if s == nil {
+	p := r.partition()
+	if p == nil {
 		return
 	}
 	var q jsapi.PurgeRequest
@@ -331,8 +331,8 @@ func (r *request) purge() {
 		r.fail(err)
 		return
 	}
-	r.on(s, func() {
-		err := s.leader.purge(&purging{PurgeRequest: q, then: func(result stream.Result) {
+	r.on(p, func() {
+		err := p.leader.purge(&purgeRun{PurgeRequest: q, then: func(result stream.Result) {
 			if result.Err != nil {
 				r.fail(result.Err)
 				return
@@ -346,8 +346,8 @@ func (r *request) purge() {
 }
 
 func (r *request) deleteMsg() {
-	s := r.stream()
-	if s == nil {
+	p := r.partition()
+	if p == nil {
 		return
 	}
 	var q jsapi.MsgDeleteRequest
@@ -358,8 +358,8 @@ func (r *request) deleteMsg() {
 	if !r.decode(&q) {
 		return
 	}
-	r.on(s, func() {
-		s.leader.removeMsg(q.Seq, !q.NoErase, func(err *jsapi.Error) {
+	r.on(p, func() {
+		p.leader.removeMsg(q.Seq, !q.NoErase, func(err *jsapi.Error) {
 			if err != nil {
 				r.fail(err)
 				return
@@ -370,8 +370,8 @@ func (r *request) deleteMsg() {
 }
 
 func (r *request) getMsg() {
-	s := r.stream()
-	if s == nil {
+	p := r.partition()
+	if p == nil {
 		return
 	}
 	var q jsapi.MsgGetRequest
@@ -382,8 +382,8 @@ func (r *request) getMsg() {
 		r.fail(err)
 		return
 	}
-	r.onLatest(s, func() {
-		m, ok, err := s.find(&q)
+	r.onLatest(p, func() {
+		m, ok, err := p.find(&q)
 		switch {
 		case err != nil:
 			r.fail(jsapi.ErrStreamGeneral.With(err))
@@ -400,34 +400,34 @@ func (r *request) getMsg() {
 }
 
 // find returns the single message that a request asks for.
-func (s *Stream) find(q *jsapi.MsgGetRequest) (stream.Message, bool, error) {
+func (p *Partition) find(q *jsapi.MsgGetRequest) (stream.Message, bool, error) {
 	seq := q.Seq
 	switch {
 	case q.LastFor != "":
-		seq = s.replica.Store.LastOf([]byte(q.LastFor))
+		seq = p.replica.Store.LastOf([]byte(q.LastFor))
 	case q.NextFor != "" || q.StartTime != nil:
 		if q.StartTime != nil {
-			seq = s.at(jsapi.Nanos(*q.StartTime))
+			seq = p.sequenceAt(jsapi.Nanos(*q.StartTime))
 		}
 		var filters []string
 		if q.NextFor != "" {
 			filters = []string{q.NextFor}
 		}
-		m, ok := s.replica.Store.Next(filters, seq)
+		m, ok := p.replica.Store.Next(filters, seq)
 		if !ok {
-			return stream.Message{}, false, s.replica.Store.Err()
+			return stream.Message{}, false, p.replica.Store.Err()
 		}
 		seq = m.Seq
 	}
-	return s.replica.Store.Load(seq)
+	return p.replica.Store.Load(seq)
 }
 
-// at is the first sequence at or after a time.
-func (s *Stream) at(time int64) uint64 {
-	low, high := s.replica.Store.First(), s.replica.Store.Last()+1
+// sequenceAt is the first sequence at or after a time.
+func (p *Partition) sequenceAt(time int64) uint64 {
+	low, high := p.replica.Store.First(), p.replica.Store.Last()+1
 	for low < high {
 		middle := low + (high-low)/2
-		if m, ok := s.replica.Store.Next(nil, middle); !ok || m.Time >= time {
+		if m, ok := p.replica.Store.Next(nil, middle); !ok || m.Time >= time {
 			high = middle
 		} else {
 			low = m.Seq + 1

@@ -22,112 +22,112 @@ import (
 // enterMax is how long a stream of this server may be missing from the roster before that is reported.
 const enterMax = 10 * time.Second
 
-// enterOwn adds the streams that this server had before it belonged to the group to the roster. A stream is set aside
+// registerOwn adds the streams that this server had before it belonged to the group to the roster. A stream is set aside
 // if another one has its number, name or subjects.
-func (m *meta) enterOwn(ctx context.Context) error {
-	if m.engine.shared.removed.Load() || m.removed(m.engine.shared.self) {
+func (g *Group) registerOwn(ctx context.Context) error {
+	if g.engine.cluster.removed.Load() || g.IsRemoved(g.engine.cluster.self) {
 		return nil
 	}
-	for _, e := range m.engine.catalog.unlisted() {
-		if m.stream(e.ID) != nil || e.Aside != "" && !m.understands() {
+	for _, a := range g.engine.catalog.Unlisted() {
+		if g.Stream(a.ID) != nil || a.Aside != "" && !g.Upgraded() {
 			continue
 		}
-		if err := m.enter(ctx, e); err != nil {
-			return fmt.Errorf("stream %q of account %q: %w", e.Config.Name, e.Account, err)
+		if err := g.registerStream(ctx, a); err != nil {
+			return fmt.Errorf("stream %q of account %q: %w", a.Config.Name, a.Account, err)
 		}
 	}
 	return nil
 }
 
-// enter adds one such stream to the roster.
-func (m *meta) enter(ctx context.Context, own *entry) error {
-	e := m.engine
-	if own.Aside == numberTaken {
+// registerStream adds one such stream to the roster.
+func (g *Group) registerStream(ctx context.Context, own *Assignment) error {
+	e := g.engine
+	if own.Aside == AsideCopied {
 		return e.changeUnlisted(own, e.renumber)
 	}
 	mine := *own
-	mine.Replicas, mine.Aside = []copyOf{{drawNode(), e.shared.self}}, ""
-	err := m.give(ctx, &order{Stream: &mine})
+	mine.Replicas, mine.Aside = []ReplicaRef{{RandomNode(), e.cluster.self}}, ""
+	err := g.Propose(ctx, &Command{Stream: &mine})
 	switch {
-	case errors.Is(err, errNotThere) && m.stream(own.ID) == nil: // the cluster has deleted another copy of it
+	case errors.Is(err, ErrDeleted) && g.Stream(own.ID) == nil: // the cluster has deleted another copy of it
 		return e.changeUnlisted(own, e.renumber)
 	case !errors.Is(err, jsapi.ErrStreamNameExist) && !errors.Is(err, jsapi.ErrStreamSubjectOverlap):
 		return err
-	case m.understands():
-		return m.give(ctx, &order{Bring: &brought{Streams: []*entry{&mine}}})
+	case g.Upgraded():
+		return g.Propose(ctx, &Command{Import: &Import{Streams: []*Assignment{&mine}}})
 	}
 	mine.Replicas, mine.Aside = nil, err.Error() // the roster will list it once all servers run this version
-	return e.changeUnlisted(own, func(*entry) error { return e.setAside(&mine) })
+	return e.changeUnlisted(own, func(*Assignment) error { return e.setAside(&mine) })
 }
 
 // changeUnlisted calls change while it holds changing, unless the entry has been replaced in the catalog.
-func (e *Engine) changeUnlisted(own *entry, change func(*entry) error) error {
+func (e *Engine) changeUnlisted(own *Assignment, change func(*Assignment) error) error {
 	e.changing.Lock()
 	defer e.changing.Unlock()
-	if e.catalog.get(own.ID) != own {
+	if e.catalog.Get(own.ID) != own {
 		return nil
 	}
 	return change(own)
 }
 
 // setAside keeps a stream's data, but no longer serves it. The caller holds changing.
-func (e *Engine) setAside(want *entry) error {
+func (e *Engine) setAside(want *Assignment) error {
 	e.closeStream(want.ID)
 	e.log.Error(fmt.Sprintf("Stream %q of account %q is kept on this server, and not served: %s. Its files are in %s. Change or delete the other stream to use this one again",
 		want.Config.Name, want.Account, want.Aside, e.messagesDir(want.ID)))
-	return e.catalog.put(e.meta().noted(*want))
+	return e.catalog.Put(e.group().Stamp(*want))
 }
 
-// numberTaken is the reason why a stream is set aside while it gets another number.
-const numberTaken = "the cluster has another copy of it"
+// AsideCopied is the reason why a stream is set aside while it gets another number.
+const AsideCopied = "the cluster has another copy of it"
 
 // origin returns the replicas with which a stream's history began.
-func (e *entry) origin() []copyOf {
-	if e.Founders != nil {
-		return e.Founders
+func (a *Assignment) origin() []ReplicaRef {
+	if a.InitialVoters != nil {
+		return a.InitialVoters
 	}
-	return e.Replicas
+	return a.Replicas
 }
 
-// mustYield reports whether the roster's entry for a number says nothing about the files that this server has under that
+// IsUnrelatedTo reports whether the roster's entry for a number says nothing about the files that this server has under that
 // number: a store directory was copied, or a rescue has lost the order that placed them here. tracked means that the
 // roster lists former replicas of this server until it has removed them.
-func (e *entry) mustYield(listed *entry, self consensus.Node, tracked bool) bool {
+func (a *Assignment) IsUnrelatedTo(listed *Assignment, self consensus.Node, tracked bool) bool {
 	switch {
-	case e.Deleted:
+	case a.Deleted:
 		return false
-	case e.Aside == numberTaken:
+	case a.Aside == AsideCopied:
 		return true
-	case listed == nil || listed.Revision < e.Revision:
+	case listed == nil || listed.Revision < a.Revision:
 		return false
-	case e.Replicas == nil: // it is from before this server belonged to a cluster
+	case a.Replicas == nil: // it is from before this server belonged to a cluster
 		return len(listed.origin()) != 1 || listed.origin()[0].Server != self
-	case !tracked && slices.Equal(e.origin(), listed.origin()):
+	case !tracked && slices.Equal(a.origin(), listed.origin()):
 		return false
 	}
-	mine := e.on(self)
-	return !listed.survives(e, self) && (mine == nil || !slices.Contains(slices.Concat(listed.Replicas, listed.Leaving, listed.Left), *mine))
+	mine := a.ReplicaOn(self)
+	return !listed.ContinuesFrom(a, self) && (mine == nil || !slices.Contains(slices.Concat(listed.Replicas, listed.Leaving, listed.Left), *mine))
 }
 
-// renumber turns a local copy into a stream of its own, with one replica and another number. enterOwn then adds it to
+// renumber turns a local copy into a stream of its own, with one replica and another number. registerOwn then adds it to
 // the roster. Each step can be repeated after an error or a crash. The caller holds changing.
 //
 //  1. The catalog marks the stream, so that it is not served after a restart.
 //  2. Its files are completed from the log, and its folder is renamed.
 //  3. The catalog gets the new entry, and loses the old one.
-func (e *Engine) renumber(have *entry) error {
+func (e *Engine) renumber(have *Assignment) error {
 	config := *have.Config
 	config.Replicas = 1
-	if have.Founders != nil {
+	if have.InitialVoters != nil {
 		config.Storage = jsapi.FileStorage // without a group, a stream in memory would not read its files
 	}
-	next := &entry{ID: e.ownNumber(have), Account: have.Account, Created: have.Created, Config: &config, Aside: "it is a second copy"}
+	next := &Assignment{ID: e.ownNumber(have), Account: have.Account, Created: have.Created, Config: &config, Aside: "it is a second copy"}
 	err := e.moveFiles(have, next.ID)
-	if err == nil && e.catalog.get(next.ID) == nil {
-		err = e.catalog.put(next)
+	if err == nil && e.catalog.Get(next.ID) == nil {
+		err = e.catalog.Put(next)
 	}
 	if err == nil {
-		delete(e.shared.unopened, have.ID)
+		delete(e.cluster.unopened, have.ID)
 		err = e.discard(have)
 	}
 	if err != nil {
@@ -139,9 +139,9 @@ func (e *Engine) renumber(have *entry) error {
 }
 
 // ownNumber is the number that renumber gives to a stream. It is the same for every attempt, and differs between copies.
-func (e *Engine) ownNumber(have *entry) journal.ID {
-	h, mine := fnv.New64a(), copyOf{Server: e.shared.self}
-	if listed := have.on(mine.Server); listed != nil {
+func (e *Engine) ownNumber(have *Assignment) journal.ID {
+	h, mine := fnv.New64a(), ReplicaRef{Server: e.cluster.self}
+	if listed := have.ReplicaOn(mine.Server); listed != nil {
 		mine = *listed
 	}
 	_ = binary.Write(h, binary.LittleEndian, []uint64{uint64(have.ID), uint64(mine.Server), uint64(mine.Number)}) // a hash never fails
@@ -150,22 +150,22 @@ func (e *Engine) ownNumber(have *entry) journal.ID {
 }
 
 // moveFiles takes the first two steps of renumber.
-func (e *Engine) moveFiles(have *entry, to journal.ID) error {
-	if have.Aside != numberTaken {
+func (e *Engine) moveFiles(have *Assignment, to journal.ID) error {
+	if have.Aside != AsideCopied {
 		marked := *have
-		marked.Aside = numberTaken
-		if err := e.catalog.put(&marked); err != nil {
+		marked.Aside = AsideCopied
+		if err := e.catalog.Put(&marked); err != nil {
 			return err
 		}
 	}
 	dir := e.messagesDir(to)
 	_, err := e.o.FS.List(dir)
 	if errors.Is(err, fs.ErrNotExist) {
-		err = e.closeAfter(have, func(s *Stream) error {
-			if err := s.replica.Detach(); err != nil {
+		err = e.closeAfter(have, func(p *Partition) error {
+			if err := p.replica.Detach(); err != nil {
 				return err
 			}
-			return s.replica.Flush()
+			return p.replica.Flush()
 		})
 		if err == nil {
 			err = e.o.FS.Rename(e.messagesDir(have.ID), dir)

@@ -25,7 +25,7 @@ type question struct {
 	Usage   bool           `json:"usage,omitempty"`
 	Creator string         `json:"creator,omitempty"` // the reply subject of a client that is creating a stream: in which cluster is the client?
 	Behind  bool           `json:"behind,omitempty"`  // which streams have a replica on the asking server that is not current?
-	Bring   *bringing      `json:"bring,omitempty"`
+	Bring   *importRequest `json:"bring,omitempty"`
 	Lacks   journal.ID     `json:"lacks,omitempty"`  // a stream of which the asked server is about to get a copy: what does it have?
 	Rescue  journal.ID     `json:"rescue,omitempty"` // the meta group that has lost most of its servers: how far is your log?
 	Begin   bool           `json:"begin,omitempty"`  // begin a new group instead, because your log is the longest
@@ -72,15 +72,15 @@ const answeringMax = 1000
 
 // askOthers asks all servers that can be reached. See ask.
 func (e *Engine) askOthers(ctx context.Context, q question, take func(*finding) (enough bool)) {
-	if e.shared != nil {
+	if e.cluster != nil {
 		e.ask(ctx, e.others(), q, take)
 	}
 }
 
 // ask asks other servers. It calls take with each answer, until take returns true, all have answered, or ctx ends.
 func (e *Engine) ask(ctx context.Context, all []consensus.Node, q question, take func(*finding) (enough bool)) {
-	qs := &e.shared.questions
-	q.Ticket, q.From = rand.Uint64(), e.shared.self
+	qs := &e.cluster.questions
+	q.Ticket, q.From = rand.Uint64(), e.cluster.self
 	body, err := json.Marshal(&q)
 	if err != nil {
 		return // it only contains names
@@ -99,7 +99,7 @@ func (e *Engine) ask(ctx context.Context, all []consensus.Node, q question, take
 	}()
 	waits := 0
 	for _, to := range all {
-		if e.o.Members.Send(to, append([]byte{frameQuestion}, body...)) {
+		if e.o.Members.Send(to, append([]byte{frameRequest}, body...)) {
 			waits++
 		}
 	}
@@ -118,7 +118,7 @@ func (e *Engine) ask(ctx context.Context, all []consensus.Node, q question, take
 // others are the servers that are up, without this one.
 func (e *Engine) others() (list []consensus.Node) {
 	for _, p := range e.present() {
-		if p.Node != e.shared.self {
+		if p.Node != e.cluster.self {
 			list = append(list, p.Node)
 		}
 	}
@@ -131,7 +131,7 @@ func (e *Engine) asked(body []byte) error {
 	if err := json.Unmarshal(body, &q); err != nil {
 		return fmt.Errorf("a question of another server: %w", err)
 	}
-	qs := &e.shared.questions
+	qs := &e.cluster.questions
 	count := func(by int) bool {
 		qs.mu.Lock()
 		defer qs.mu.Unlock()
@@ -141,7 +141,7 @@ func (e *Engine) asked(body []byte) error {
 	started := count(1) && e.tasks.Go("answer a server", func(context.Context) {
 		defer count(-1)
 		if answer, err := json.Marshal(e.find(&q)); err == nil {
-			e.o.Members.Send(q.From, append([]byte{frameFinding}, answer...))
+			e.o.Members.Send(q.From, append([]byte{frameResponse}, answer...))
 		}
 	})
 	if !started {
@@ -156,7 +156,7 @@ func (e *Engine) learn(body []byte) error {
 	if err := json.Unmarshal(body, f); err != nil {
 		return fmt.Errorf("an answer of another server: %w", err)
 	}
-	qs := &e.shared.questions
+	qs := &e.cluster.questions
 	qs.mu.Lock()
 	defer qs.mu.Unlock()
 	select {
@@ -169,21 +169,21 @@ func (e *Engine) learn(body []byte) error {
 // find returns this server's answer to a question.
 func (e *Engine) find(q *question) *finding {
 	f := &finding{Ticket: q.Ticket}
-	if e.shared != nil {
-		f.From = e.shared.self
+	if e.cluster != nil {
+		f.From = e.cluster.self
 	}
 	if q.Behind {
 		f.Behind = e.behind(q.From)
 	}
 	if q.Bring != nil {
-		f.Refused = e.receive(q.Bring)
+		f.Refused = e.receiveImport(q.Bring)
 		f.Brought = f.Refused == ""
 	}
-	if q.Creator != "" && e.shared.creators.has(q.Creator) {
+	if q.Creator != "" && e.cluster.creators.has(q.Creator) {
 		f.Cluster = e.identity().Cluster
 	}
 	if q.Rescue != 0 {
-		e.helpRescue(q, f)
+		e.answerRescue(q, f)
 	}
 	if q.Lacks != 0 {
 		f.Has, f.Preparing = e.base(q.Lacks)
@@ -195,8 +195,8 @@ func (e *Engine) find(q *question) *finding {
 		return f
 	}
 	for _, name := range q.Streams {
-		if s := t.stream([]byte(name)); s != nil && (s.leads.Load() || s.fault.Load() != nil) {
-			s.ask(func() { f.Streams = append(f.Streams, s.info(false)) }, func(err *jsapi.Error) {
+		if p := t.partition([]byte(name)); p != nil && (p.leads.Load() || p.fault.Load() != nil) {
+			p.ask(func() { f.Streams = append(f.Streams, p.info(false)) }, func(err *jsapi.Error) {
 				if err == jsapi.ErrClusterNotAvail {
 					return // another server leads it now
 				}
@@ -208,18 +208,18 @@ func (e *Engine) find(q *question) *finding {
 		}
 	}
 	if q.Usage {
-		f.Usage = t.use()
+		f.Usage = t.localUsage()
 	}
 	return f
 }
 
-// use is the account's use of this server.
-func (t *tenant) use() (u accountUse) {
+// localUsage is the account's use of this server.
+func (t *tenant) localUsage() (u accountUse) {
 	u.Memory, u.Storage = uint64(t.held[jsapi.MemoryStorage].Load()), uint64(t.held[jsapi.FileStorage].Load())
 	u.Calls, u.Errors = t.api.total.Load(), t.api.errors.Load()
-	for _, s := range t.list() {
-		if s.leads.Load() {
-			u.Consumers += int(s.used.consumers.Load())
+	for _, p := range t.list() {
+		if p.leads.Load() {
+			u.Consumers += int(p.used.consumers.Load())
 		}
 	}
 	return u
@@ -231,17 +231,17 @@ const (
 	listAgain = 50 * time.Millisecond // a stream may be about to elect a leader
 )
 
-// details gets the info of streams from the servers that lead them, or the reason why a stream has none. Streams
+// streamInfos gets the info of streams from the servers that lead them, or the reason why a stream has none. Streams
 // without an answer in time have neither.
-func (t *tenant) details(ctx context.Context, names []string) (infos map[string]*jsapi.StreamInfo, offline map[string]string) {
+func (t *tenant) streamInfos(ctx context.Context, names []string) (infos map[string]*jsapi.StreamInfo, offline map[string]string) {
 	ctx, cancel := context.WithTimeout(ctx, listMax)
 	defer cancel()
 	infos, offline = map[string]*jsapi.StreamInfo{}, map[string]string{}
 	missing := slices.Clone(names)
-	if m := t.engine.meta(); m != nil {
+	if g := t.engine.group(); g != nil {
 		for _, name := range names {
-			if e := m.named(t.account.Name, name); e != nil {
-				if why := t.engine.reachable(e); why != nil {
+			if a := g.Lookup(t.account.Name, name); a != nil {
+				if why := t.engine.reachable(a); why != nil {
 					offline[name] = why.Description
 				}
 			}
@@ -257,7 +257,7 @@ func (t *tenant) details(ctx context.Context, names []string) (infos map[string]
 	}
 	for {
 		q := question{Account: t.account.Name, Streams: slices.Clone(missing)}
-		if take(t.engine.find(&q)) || t.engine.shared == nil {
+		if take(t.engine.find(&q)) || t.engine.cluster == nil {
 			return infos, offline
 		}
 		q.Streams = slices.Clone(missing)
@@ -275,11 +275,11 @@ func (t *tenant) details(ctx context.Context, names []string) (infos map[string]
 	}
 }
 
-// totals is the account's use of all servers that can be reached.
-func (t *tenant) totals(ctx context.Context) accountUse {
+// totalUsage is the account's use of all servers that can be reached.
+func (t *tenant) totalUsage(ctx context.Context) accountUse {
 	ctx, cancel := context.WithTimeout(ctx, listMax)
 	defer cancel()
-	sum := t.use()
+	sum := t.localUsage()
 	t.engine.askOthers(ctx, question{Account: t.account.Name, Usage: true}, func(f *finding) bool {
 		sum.Memory += f.Usage.Memory
 		sum.Storage += f.Usage.Storage
@@ -293,7 +293,7 @@ func (t *tenant) totals(ctx context.Context) accountUse {
 
 // later sends a response once other servers have answered. It does not block other calls.
 func (r *request) later(answer func(ctx context.Context)) {
-	if r.tenant.engine.shared == nil {
+	if r.tenant.engine.cluster == nil {
 		answer(r.tenant.engine.tasks.Context())
 		return
 	}

@@ -27,8 +27,8 @@ type audit struct {
 	Wrong bool `json:"wrong,omitempty"`
 }
 
-// tally counts the answers to the leader's last question.
-type tally struct {
+// auditTally counts the answers to the leader's last question.
+type auditTally struct {
 	audit
 	same    int
 	differs []consensus.Node
@@ -38,23 +38,23 @@ type tally struct {
 func (e *Engine) auditStreams() {
 	e.mu.RLock()
 	defer e.mu.RUnlock()
-	for _, s := range e.byID {
-		if s.leads.Load() && s.log.Load() != nil && s.asleep.Load() == nil {
-			s.enqueue(nil, op{run: s.compare, refuse: func(*jsapi.Error) {}, look: true})
+	for _, p := range e.byID {
+		if p.leads.Load() && p.log.Load() != nil && p.idleDetail.Load() == nil {
+			p.enqueue(nil, op{run: p.startAudit, refuse: func(*jsapi.Error) {}, passive: true})
 		}
 	}
 }
 
-// compare asks the other replicas. It runs in the loop.
-func (s *Stream) compare() {
-	d, e := s.replica.Digest(), s.engine
-	if d.Index == 0 || d.Index == s.tally.Index {
+// startAudit asks the other replicas. It runs in the loop.
+func (p *Partition) startAudit() {
+	d, e := p.replica.Digest(), p.engine
+	if d.Index == 0 || d.Index == p.tally.Index {
 		return
 	}
-	s.tally = tally{audit: audit{Stream: s.id, From: e.shared.self, Index: d.Index, Sum: d.Sum}, same: 1}
-	for _, c := range s.entry.Load().Replicas {
-		if c.Server != e.shared.self {
-			e.send(c.Server, frameAudit, &s.tally.audit)
+	p.tally = auditTally{audit: audit{Stream: p.id, From: e.cluster.self, Index: d.Index, Sum: d.Sum}, same: 1}
+	for _, c := range p.assignment.Load().Replicas {
+		if c.Server != e.cluster.self {
+			e.send(c.Server, frameAudit, &p.tally.audit)
 		}
 	}
 }
@@ -66,19 +66,19 @@ func (e *Engine) audited(body []byte) error {
 		return fmt.Errorf("a frame of another server: %w", err)
 	}
 	e.mu.RLock()
-	s := e.byID[a.Stream]
+	p := e.byID[a.Stream]
 	e.mu.RUnlock()
-	if s != nil && s.log.Load() != nil {
-		s.Do(func() {
+	if p != nil && p.log.Load() != nil {
+		p.Do(func() {
 			switch {
-			case s.ended != nil || s.replica.State() != replica.Active:
+			case p.ended != nil || p.replica.State() != replica.Active:
 			case a.Wrong:
-				s.distrust(a)
+				p.distrust(a)
 			case a.Answer:
-				s.count(a)
+				p.countAnswer(a)
 			default:
-				s.question = a
-				s.answerAudit()
+				p.pendingAudit = a
+				p.answerAudit()
 			}
 		})
 	}
@@ -86,23 +86,23 @@ func (e *Engine) audited(body []byte) error {
 }
 
 // answerAudit answers the last question, once the command that it is about has been applied.
-func (s *Stream) answerAudit() {
-	q := s.question
-	if q == nil || s.replica.Applied() < q.Index {
+func (p *Partition) answerAudit() {
+	q := p.pendingAudit
+	if q == nil || p.replica.Applied() < q.Index {
 		return
 	}
-	s.question = nil
-	if d := s.replica.DigestAt(q.Index); d.Index != 0 {
-		e := s.engine
-		s.answered = q.Index
-		e.send(q.From, frameAudit, &audit{Stream: s.id, From: e.shared.self, Index: d.Index, Sum: d.Sum, Answer: true})
+	p.pendingAudit = nil
+	if d := p.replica.DigestAt(q.Index); d.Index != 0 {
+		e := p.engine
+		p.answered = q.Index
+		e.send(q.From, frameAudit, &audit{Stream: p.id, From: e.cluster.self, Index: d.Index, Sum: d.Sum, Answer: true})
 	}
 }
 
-// count adds an answer. If most replicas agree, those that differ need a new copy.
-func (s *Stream) count(a *audit) {
-	t, all := &s.tally, len(s.entry.Load().Replicas)
-	if a.Index != t.Index || s.leader == nil {
+// countAnswer adds an answer. If most replicas agree, those that differ need a new copy.
+func (p *Partition) countAnswer(a *audit) {
+	t, all := &p.tally, len(p.assignment.Load().Replicas)
+	if a.Index != t.Index || p.leader == nil {
 		return
 	}
 	if a.Sum == t.Sum {
@@ -114,13 +114,13 @@ func (s *Stream) count(a *audit) {
 	case len(t.differs) == 0:
 	case 2*t.same > all:
 		for _, server := range t.differs {
-			s.engine.log.Error(fmt.Sprintf("Stream %q of account %q: the replica on %s differs from the others after command %d; it gets a copy", s.name, s.tenant.account.Name, s.engine.serverName(server), t.Index))
-			s.engine.send(server, frameAudit, &audit{Stream: s.id, Index: t.Index, Wrong: true})
+			p.engine.log.Error(fmt.Sprintf("Stream %q of account %q: the replica on %s differs from the others after command %d; it gets a copy", p.name, p.tenant.account.Name, p.engine.serverName(server), t.Index))
+			p.engine.send(server, frameAudit, &audit{Stream: p.id, Index: t.Index, Wrong: true})
 		}
 		t.differs = nil
 	case 2*len(t.differs) > all:
-		s.engine.log.Error(fmt.Sprintf("Stream %q of account %q: the replica here differs from the others after command %d; another server leads now", s.name, s.tenant.account.Name, t.Index))
-		s.leader.handOver(s.log.Load().HandOver)
+		p.engine.log.Error(fmt.Sprintf("Stream %q of account %q: the replica here differs from the others after command %d; another server leads now", p.name, p.tenant.account.Name, t.Index))
+		p.leader.handOver(p.log.Load().HandOver)
 		t.differs = nil
 	}
 }
@@ -128,8 +128,8 @@ func (s *Stream) count(a *audit) {
 var errDiffers = errors.New("this replica differs from the others")
 
 // distrust replaces the replica by a copy, unless that has happened since it answered.
-func (s *Stream) distrust(a *audit) {
-	if s.leader == nil && s.answered == a.Index {
-		s.replica.Fence(errDiffers)
+func (p *Partition) distrust(a *audit) {
+	if p.leader == nil && p.answered == a.Index {
+		p.replica.Fence(errDiffers)
 	}
 }

@@ -15,9 +15,9 @@ import (
 const (
 	// balanceEvery is how often a server checks whether it leads more streams than others.
 	balanceEvery = 5 * time.Second
-	// ledMin is how long a stream keeps its leader, and how long a server has to be up before it gets any streams to
+	// leadMin is how long a stream keeps its leader, and how long a server has to be up before it gets any streams to
 	// lead.
-	ledMin = 10 * time.Second
+	leadMin = 10 * time.Second
 )
 
 // balance hands some of the streams that this server leads to servers that have just started, and therefore lead none.
@@ -25,7 +25,7 @@ func (e *Engine) balance(ctx context.Context) {
 	look := time.NewTicker(balanceEvery)
 	defer look.Stop()
 	since := map[consensus.Node]time.Time{} // servers that can lead
-	gifts := map[*Stream]gift{}
+	gifts := map[*Partition]leaderTransfer{}
 	for {
 		select {
 		case <-ctx.Done():
@@ -55,22 +55,22 @@ func (e *Engine) balance(ctx context.Context) {
 				since[node] = time.Now()
 			}
 		}
-		maps.DeleteFunc(gifts, func(_ *Stream, g gift) bool { return time.Since(g.at) > returnedMax })
-		e.giveLeaders(func(node consensus.Node) bool { return there[node] && time.Since(since[node]) >= ledMin }, func(s *Stream, node consensus.Node) bool {
+		maps.DeleteFunc(gifts, func(_ *Partition, g leaderTransfer) bool { return time.Since(g.at) > returnedMax })
+		e.transferLeaders(func(node consensus.Node) bool { return there[node] && time.Since(since[node]) >= leadMin }, func(s *Partition, node consensus.Node) bool {
 			if before, ok := gifts[s]; ok && before.to == node && before.at.After(since[node]) {
 				return false // it did not keep the stream, so its replica has a problem
 			}
-			if !s.giveTo(node) {
+			if !s.transferLeadership(node) {
 				return false
 			}
-			gifts[s] = gift{node, time.Now()}
+			gifts[s] = leaderTransfer{node, time.Now()}
 			return true
 		})
 	}
 }
 
-// gift is a stream that was handed over to another server.
-type gift struct {
+// leaderTransfer is a stream that was handed over to another server.
+type leaderTransfer struct {
 	to consensus.Node
 	at time.Time
 }
@@ -78,59 +78,59 @@ type gift struct {
 // returnedMax is for how long a stream stays that was handed over and has come back.
 const returnedMax = 10 * time.Minute
 
-// giveLeaders hands over some streams to each server that leads fewer of the streams that it shares with this one.
-func (e *Engine) giveLeaders(ready func(consensus.Node) bool, give func(*Stream, consensus.Node) bool) {
-	own, theirs := map[consensus.Node][]*Stream{}, map[consensus.Node]int{}
+// transferLeaders hands over some streams to each server that leads fewer of the streams that it shares with this one.
+func (e *Engine) transferLeaders(ready func(consensus.Node) bool, give func(*Partition, consensus.Node) bool) {
+	own, theirs := map[consensus.Node][]*Partition{}, map[consensus.Node]int{}
 	for _, t := range e.enabled() {
-		for _, s := range t.list() {
-			log := s.log.Load()
+		for _, p := range t.list() {
+			log := p.log.Load()
 			if log == nil {
 				continue
 			}
-			leader := leaderOf(log, s.entry.Load().locate())
-			for _, c := range s.entry.Load().Replicas {
+			leader := leaderOf(log, p.assignment.Load().Locations())
+			for _, c := range p.assignment.Load().Replicas {
 				switch {
-				case c.Server == e.shared.self:
-				case s.leads.Load():
-					own[c.Server] = append(own[c.Server], s)
+				case c.Server == e.cluster.self:
+				case p.leads.Load():
+					own[c.Server] = append(own[c.Server], p)
 				case c.Server == leader:
 					theirs[leader]++
 				}
 			}
 		}
 	}
-	given := map[*Stream]bool{}
+	given := map[*Partition]bool{}
 	for node, list := range own {
 		n := placement.Excess(len(list), theirs[node])
 		if n == 0 || !ready(node) {
 			continue
 		}
 		// Idle streams first: clients will not notice.
-		slices.SortStableFunc(list, func(a, b *Stream) int { return cmp.Compare(whether(!a.quiet()), whether(!b.quiet())) })
-		for _, s := range list {
-			if n > 0 && !given[s] && give(s, node) {
-				given[s] = true
+		slices.SortStableFunc(list, func(a, b *Partition) int { return cmp.Compare(whether(!a.isIdle()), whether(!b.isIdle())) })
+		for _, p := range list {
+			if n > 0 && !given[p] && give(p, node) {
+				given[p] = true
 				n--
 			}
 		}
 	}
 }
 
-// giveTo makes another server lead the stream. It returns false if that is not possible now.
-func (s *Stream) giveTo(node consensus.Node) bool {
-	log := s.log.Load()
-	if time.Since(time.Unix(0, s.ledSince.Load())) < ledMin || s.entry.Load().Move != nil {
+// transferLeadership makes another server lead the stream. It returns false if that is not possible now.
+func (p *Partition) transferLeadership(node consensus.Node) bool {
+	log := p.log.Load()
+	if time.Since(time.Unix(0, p.ledSince.Load())) < leadMin || p.assignment.Load().Move != nil {
 		return false
 	}
-	servers := s.entry.Load().locate()
+	servers := p.assignment.Load().Locations()
 	for _, r := range log.Status().Replicas {
 		if servers[r.Replica] != node || r.Learner || !current(r) {
 			continue
 		}
-		if s.quiet() {
+		if p.isIdle() {
 			log.HandOverTo(r.Replica)
 		} else {
-			s.enqueue(nil, op{run: func() { s.leader.handOver(func() { log.HandOverTo(r.Replica) }) }, refuse: func(*jsapi.Error) {}})
+			p.enqueue(nil, op{run: func() { p.leader.handOver(func() { log.HandOverTo(r.Replica) }) }, refuse: func(*jsapi.Error) {}})
 		}
 		return true
 	}
@@ -138,10 +138,10 @@ func (s *Stream) giveTo(node consensus.Node) bool {
 }
 
 // hasSuccessor reports whether another server could lead the stream now.
-func (s *Stream) hasSuccessor() bool {
-	log, servers := s.log.Load(), s.entry.Load().locate()
+func (p *Partition) hasSuccessor() bool {
+	log, servers := p.log.Load(), p.assignment.Load().Locations()
 	return slices.ContainsFunc(log.Status().Replicas, func(r consensus.ReplicaStatus) bool {
 		node := servers[r.Replica]
-		return node != s.engine.shared.self && s.engine.up(node) && !r.Learner && current(r)
+		return node != p.engine.cluster.self && p.engine.up(node) && !r.Learner && current(r)
 	})
 }

@@ -26,14 +26,14 @@ const (
 	batchesTotal   = 1000
 	batchMsgs      = 1000
 	batchTimeout   = 10 * time.Second
-	batchBytesMax  = gathersMax - 4<<10 // the log still accepts it together with what the command already contains
-	batchingFactor = 4                  // how many times larger the open batches of all streams may be than one inbox
+	batchBytesMax  = commandBytesMax - 4<<10 // the log still accepts it together with what the command already contains
+	batchingFactor = 4                       // how many times larger the open batches of all streams may be than one inbox
 )
 
 func (b *Batching) timeout() time.Duration { return cmp.Or(max(0, b.Timeout), batchTimeout) }
 
-// begun counts the open batches of all streams, and their bytes.
-type begun struct {
+// openBatches counts the open batches of all streams, and their bytes.
+type openBatches struct {
 	batches, bytes atomic.Int64
 	fast           atomic.Int64 // fast ones
 }
@@ -43,9 +43,9 @@ func (e *Engine) batchLimits() stream.BatchLimits {
 	b := &e.limits.Load().Batching
 	limits := stream.BatchLimits{
 		Open: cmp.Or(max(0, b.Open), batchesOpen), Msgs: cmp.Or(max(0, b.Msgs), batchMsgs), Bytes: batchBytesMax,
-		Room: int(batchingFactor*e.o.BufferedBytes - e.begun.bytes.Load()), Timeout: b.timeout(),
+		Room: int(batchingFactor*e.o.BufferedBytes - e.openBatches.bytes.Load()), Timeout: b.timeout(),
 	}
-	if e.begun.batches.Load() >= int64(cmp.Or(max(0, b.Total), batchesTotal)) {
+	if e.openBatches.batches.Load() >= int64(cmp.Or(max(0, b.Total), batchesTotal)) {
 		limits.Open = 0
 	}
 	return limits
@@ -71,36 +71,36 @@ type batchNote struct {
 
 // wholeBatch is a batch in a command whose last message requests an answer.
 type wholeBatch struct {
-	wanted
+	replyRef
 	id   string
 	msgs int
 }
 
-// change runs f, which may begin and end batches, and updates the counts. The caller holds the inbox's lock.
-func (e *Engine) change(open *stream.Batches, f func()) {
+// countBatches runs f, which may begin and end batches, and updates the counts. The caller holds the inbox's lock.
+func (e *Engine) countBatches(open *stream.Batches, f func()) {
 	batches, bytes := open.Len(), open.Bytes()
 	f()
 	if n := open.Len() - batches; n != 0 {
-		e.begun.batches.Add(int64(n))
+		e.openBatches.batches.Add(int64(n))
 	}
-	e.begun.bytes.Add(int64(open.Bytes() - bytes))
+	e.openBatches.bytes.Add(int64(open.Bytes() - bytes))
 }
 
-// member accepts a message with a header if it belongs to an atomic batch. It leaves other messages to the log, and
+// addAtomic accepts a message with a header if it belongs to an atomic batch. It leaves other messages to the log, and
 // also those that the log will refuse. The caller holds the inbox's lock.
-func (s *Stream) member(w *batch, subject []byte, m *wire.Msg) bool {
-	config := s.entry.Load().Config
-	if !config.AllowAtomic || config.Sealed || config.MaxMsgSize >= 0 && len(m.Body) > int(config.MaxMsgSize) || !s.batchable() {
+func (p *Partition) addAtomic(w *batch, subject []byte, m *wire.Msg) bool {
+	config := p.assignment.Load().Config
+	if !config.AllowAtomic || config.Sealed || config.MaxMsgSize >= 0 && len(m.Body) > int(config.MaxMsgSize) || !p.supportsAtomic() {
 		return false
 	}
 	member, ok := jsapi.ReadBatchMember(m.Body[:m.Header])
 	if !ok {
 		return false
 	}
-	in, e, now := &s.inbox, s.engine, s.now()
+	in, e, now := &p.inbox, p.engine, p.now()
 	limits := e.batchLimits()
 	var a stream.Addition
-	e.change(&in.open, func() {
+	e.countBatches(&in.open, func() {
 		a = in.open.Add(now, &limits, &member, subject, stored(m.Body[:m.Header]), m.Body[m.Header:])
 	})
 	if in.due == 0 && in.open.Len() > 0 {
@@ -111,13 +111,13 @@ func (s *Stream) member(w *batch, subject []byte, m *wire.Msg) bool {
 		w.command = stream.AddTogether(w.command, whole.Messages)
 		in.held += int64(len(w.command) - before)
 		if len(m.Reply) > 0 {
-			w.whole = append(w.whole, wholeBatch{w.want(w.n, m.Reply), whole.ID, whole.Msgs})
+			w.whole = append(w.whole, wholeBatch{w.addReply(w.n, m.Reply), whole.ID, whole.Msgs})
 		}
 		w.n++
 		whole.Free()
 		return true
 	}
-	if len(in.text) > lettersBytes {
+	if len(in.text) > inputBytesMax {
 		return true
 	}
 	if len(m.Reply) > 0 {
@@ -129,84 +129,84 @@ func (s *Stream) member(w *batch, subject []byte, m *wire.Msg) bool {
 	return true
 }
 
-// tendBatches answers messages of atomic batches, and gives up expired batches. It runs in the loop.
-func (s *Stream) tendBatches(now int64) {
-	w := &s.work
+// answerBatches answers messages of atomic batches, and gives up expired batches. It runs in the loop.
+func (p *Partition) answerBatches(now int64) {
+	w := &p.work
 	for i := range w.notes {
 		n := &w.notes[i]
 		switch {
 		case n.abandoned != "":
-			s.tellAbandoned(string(w.text[n.id.from:n.id.to]), n.abandoned)
-		case s.replica.Machine.Config().NoAck:
+			p.adviseAbandoned(string(w.text[n.id.from:n.id.to]), n.abandoned)
+		case p.replica.Machine.Config().NoAck:
 		case n.err != nil:
-			s.refuse(w.text[n.reply.from:n.reply.to], n.err)
+			p.refuse(w.text[n.reply.from:n.reply.to], n.err)
 		case n.done != nil:
-			s.endFast(w.text[n.reply.from:n.reply.to], n.done)
+			p.endFast(w.text[n.reply.from:n.reply.to], n.done)
 		default:
-			s.send(w.text[n.reply.from:n.reply.to], nil, nil, w.text[n.body.from:n.body.to])
+			p.send(w.text[n.reply.from:n.reply.to], nil, nil, w.text[n.body.from:n.body.to])
 		}
 	}
-	if w.endOf == 0 || w.endOf > now {
+	if w.batchDeadline == 0 || w.batchDeadline > now {
 		return
 	}
-	timeout := s.engine.limits.Load().Batching.timeout()
+	timeout := p.engine.limits.Load().Batching.timeout()
 	var ids []string
-	in := &s.inbox
+	in := &p.inbox
 	in.mu.Lock()
-	s.engine.change(&in.open, func() { ids, in.due = in.open.Expire(now, timeout) })
+	p.engine.countBatches(&in.open, func() { ids, in.due = in.open.Expire(now, timeout) })
 	fast := in.fast.Len()
 	if due := in.fast.Expire(now, timeout); due > 0 && (in.due == 0 || due < in.due) {
 		in.due = due
 	}
-	s.engine.countFast(in.fast.Len() - fast)
-	w.endOf = in.due
+	p.engine.countFast(in.fast.Len() - fast)
+	w.batchDeadline = in.due
 	in.mu.Unlock()
 	for _, id := range ids {
-		s.tellAbandoned(id, jsapi.AbandonTimeout)
+		p.adviseAbandoned(id, jsapi.AbandonTimeout)
 	}
 }
 
-func (s *Stream) tellAbandoned(id, reason string) {
-	s.tenant.client.Publish(jsapi.SubjectBatchAbandoned+s.name, "", nil, marshal(&jsapi.BatchAbandoned{
-		Event: newEvent(jsapi.TypeBatchAbandoned), Stream: s.name, Domain: s.engine.o.Domain, BatchID: id, Reason: reason,
+func (p *Partition) adviseAbandoned(id, reason string) {
+	p.tenant.client.Publish(jsapi.SubjectBatchAbandoned+p.name, "", nil, marshal(&jsapi.BatchAbandoned{
+		Event: newEvent(jsapi.TypeBatchAbandoned), Stream: p.name, Domain: p.engine.o.Domain, BatchID: id, Reason: reason,
 	}))
 }
 
 // dropBatches forgets the open batches, because another server leads the stream.
-func (s *Stream) dropBatches() { s.allowBatches(&jsapi.StreamConfig{}) }
+func (p *Partition) dropBatches() { p.allowBatches(&jsapi.StreamConfig{}) }
 
 // allowBatches forgets the open batches of kinds that the configuration does not allow.
-func (s *Stream) allowBatches(config *jsapi.StreamConfig) {
-	in := &s.inbox
+func (p *Partition) allowBatches(config *jsapi.StreamConfig) {
+	in := &p.inbox
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	if !config.AllowAtomic {
-		s.engine.change(&in.open, in.open.Clear)
+		p.engine.countBatches(&in.open, in.open.Clear)
 	}
 	if !config.AllowBatched {
-		s.engine.countFast(-in.fast.Len())
+		p.engine.countFast(-in.fast.Len())
 		in.fast.Clear()
 	}
 }
 
 // acknowledgeBatches answers the clients whose batches were in a command.
-func (s *Stream) acknowledgeBatches(b *batch, out *stream.Outcome) {
+func (p *Partition) acknowledgeBatches(b *batch, out *stream.Outcome) {
 	for i := range b.whole {
 		w := &b.whole[i]
 		r := &out.Results[w.n]
 		if r.Err != nil {
-			s.refuse(b.reply(w.wanted), r.Err)
+			p.refuse(b.reply(w.replyRef), r.Err)
 			continue
 		}
-		s.sendBatchAck(b.reply(w.wanted), w.id, r.Seq, uint64(w.msgs))
+		p.sendBatchAck(b.reply(w.replyRef), w.id, r.Seq, uint64(w.msgs))
 	}
 }
 
-// batchable reports whether the stream's log may contain batches. A server of the last release would stop at one.
-func (s *Stream) batchable() bool {
-	if !s.replicated() {
+// supportsAtomic reports whether the stream's log may contain batches. A server of the last release would stop at one.
+func (p *Partition) supportsAtomic() bool {
+	if !p.Replicated() {
 		return true
 	}
-	m := s.engine.meta()
-	return m != nil && m.understands()
+	g := p.engine.group()
+	return g != nil && g.Upgraded()
 }

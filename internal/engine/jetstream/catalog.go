@@ -20,8 +20,8 @@ import (
 	"dunlin/internal/proto/jsapi"
 )
 
-// catalogGroup is the catalog's own log. The numbers of streams are random 64-bit values.
-const catalogGroup journal.ID = 1
+// CatalogGroup is the catalog's own log. The numbers of streams are random 64-bit values.
+const CatalogGroup journal.ID = 1
 
 // A magic begins the file from which the catalog's log continues. Versions that would serve a replicated stream on its
 // own refuse a folder with the second one.
@@ -32,8 +32,8 @@ const (
 
 const catalogFile = "catalog"
 
-// entry is a stream that exists.
-type entry struct {
+// Assignment is a stream that exists.
+type Assignment struct {
 	ID      journal.ID          `json:"id"`
 	Account string              `json:"account"`
 	Created time.Time           `json:"created"`
@@ -46,30 +46,30 @@ type entry struct {
 
 	// Only for streams of a cluster. Revision counts changes.
 	Revision uint64 `json:"revision,omitempty"`
-	// Founders are the first replicas of a replicated stream's group. Without them, the stream has one replica, and its
+	// InitialVoters are the first replicas of a replicated stream's group. Without them, the stream has one replica, and its
 	// log is the journal.
-	Founders []copyOf `json:"founders,omitempty"`
+	InitialVoters []ReplicaRef `json:"founders,omitempty"`
 	// Replicas are those that the stream should have. Leaving are others that it still has.
-	Replicas []copyOf `json:"replicas,omitempty"`
-	Leaving  []copyOf `json:"leaving,omitempty"`
-	Left     []copyOf `json:"left,omitempty"` // former replicas that their servers have not deleted yet
-	Move     *move    `json:"move,omitempty"` // while its replicas differ from those that it should have
-	Rescue   *rescue  `json:"rescue,omitempty"`
-	// Seen is how far this server had read the roster's log when it wrote this entry, and Roster is that log.
-	Seen   uint64     `json:"seen,omitempty"`
-	Roster journal.ID `json:"roster,omitempty"`
+	Replicas []ReplicaRef `json:"replicas,omitempty"`
+	Leaving  []ReplicaRef `json:"leaving,omitempty"`
+	Left     []ReplicaRef `json:"left,omitempty"` // former replicas that their servers have not deleted yet
+	Move     *Move        `json:"move,omitempty"` // while its replicas differ from those that it should have
+	Rescue   *Rescue      `json:"rescue,omitempty"`
+	// MetaIndex is how far this server had read the roster's log when it wrote this entry, and Roster is that log.
+	MetaIndex uint64     `json:"seen,omitempty"`
+	MetaGroup journal.ID `json:"roster,omitempty"`
 }
 
-// move remembers where a stream is moving from.
-type move struct {
+// Move remembers where a stream is moving from.
+type Move struct {
 	Since     time.Time        `json:"since"`
-	From      []copyOf         `json:"from"`
+	From      []ReplicaRef     `json:"from"`
 	Placement *jsapi.Placement `json:"placement,omitempty"`
 }
 
-// on returns the replica on a server, nil if there is none.
-func (e *entry) on(server consensus.Node) *copyOf {
-	for _, list := range [...][]copyOf{e.Replicas, e.Leaving} {
+// ReplicaOn returns the replica on a server, nil if there is none.
+func (a *Assignment) ReplicaOn(server consensus.Node) *ReplicaRef {
+	for _, list := range [...][]ReplicaRef{a.Replicas, a.Leaving} {
 		for i := range list {
 			if list[i].Server == server {
 				return &list[i]
@@ -79,11 +79,11 @@ func (e *entry) on(server consensus.Node) *copyOf {
 	return nil
 }
 
-// owed are the replicas that a server still has to report as deleted.
-func (e *entry) owed(server consensus.Node) (numbers []consensus.Node) {
-	lists := [][]copyOf{e.Left}
-	if e.Deleted {
-		lists = append(lists, e.Replicas, e.Leaving)
+// PendingRemovals are the replicas that a server still has to report as deleted.
+func (a *Assignment) PendingRemovals(server consensus.Node) (numbers []consensus.Node) {
+	lists := [][]ReplicaRef{a.Left}
+	if a.Deleted {
+		lists = append(lists, a.Replicas, a.Leaving)
 	}
 	for _, c := range slices.Concat(lists...) {
 		if c.Server == server {
@@ -93,8 +93,8 @@ func (e *entry) owed(server consensus.Node) (numbers []consensus.Node) {
 	return numbers
 }
 
-// catalog lists the streams of a server. Its commands are entries: the last entry for a number counts.
-type catalog struct {
+// Catalog lists the streams of a server. Its commands are entries: the last entry for a number counts.
+type Catalog struct {
 	fs  disk.FS
 	dir string
 	log replica.Log
@@ -102,56 +102,56 @@ type catalog struct {
 	saving sync.Mutex // held while the file is written
 
 	mu      sync.Mutex
-	entries map[journal.ID]*entry
+	entries map[journal.ID]*Assignment
 	last    journal.ID // the last deleted stream passed to forget that is still listed
 	applied uint64
 	changed bool // since the file was last written
 	// replicated: there has been a replicated stream since the start.
-	replicated bool
-	alone      []*entry // see unlisted; it is never modified
-	sorted     bool     // it is current
-	waiting    map[journal.Position]chan error
-	early      map[journal.Position]bool // committed before Propose returned
-	failed     error
+	replicated    bool
+	unlisted      []*Assignment // see unlisted; it is never modified
+	unlistedValid bool          // it is current
+	waiting       map[journal.Position]chan error
+	early         map[journal.Position]bool // committed before Propose returned
+	failed        error
 }
 
 // openCatalog reads the existing catalog.
-func openCatalog(fs disk.FS, dir string, j *journal.Journal) (*catalog, error) {
-	c := &catalog{fs: fs, dir: dir, entries: map[journal.ID]*entry{}, waiting: map[journal.Position]chan error{}, early: map[journal.Position]bool{}}
+func openCatalog(fs disk.FS, dir string, j *journal.Journal) (*Catalog, error) {
+	c := &Catalog{fs: fs, dir: dir, entries: map[journal.ID]*Assignment{}, waiting: map[journal.Position]chan error{}, early: map[journal.Position]bool{}}
 	if err := c.load(); err != nil {
 		return nil, err
 	}
 	var err error
-	c.log, err = replica.JoinJournal(j, catalogGroup, c.applied, c, false, func(at journal.Position, body []byte) error {
+	c.log, err = replica.JoinJournal(j, CatalogGroup, c.applied, c, false, func(at journal.Position, body []byte) error {
 		return c.apply(at.Index, body)
 	})
 	if err != nil {
 		return nil, fmt.Errorf("the list of streams: %w", err)
 	}
 	c.changed = true // the file that was read may not be completely on the disk
-	return c, c.save()
+	return c, c.Save()
 }
 
-func (c *catalog) apply(index uint64, body []byte) error {
-	e := new(entry)
-	if err := json.Unmarshal(body, e); err != nil {
+func (c *Catalog) apply(index uint64, body []byte) error {
+	a := new(Assignment)
+	if err := json.Unmarshal(body, a); err != nil {
 		return fmt.Errorf("the list of streams: %w", err)
 	}
-	c.entries[e.ID] = e
-	c.sorted = false
+	c.entries[a.ID] = a
+	c.unlistedValid = false
 	c.applied = index
 	c.changed = true
 	return nil
 }
 
 // Leads implements replica.Owner.
-func (c *catalog) Leads(uint64) {}
+func (c *Catalog) Leads(uint64) {}
 
 // Members implements replica.Owner.
-func (c *catalog) Members(journal.Position, consensus.Members) {}
+func (c *Catalog) Members(journal.Position, consensus.Members) {}
 
 // Committed implements replica.Owner.
-func (c *catalog) Committed(at journal.Position, body []byte) {
+func (c *Catalog) Committed(at journal.Position, body []byte) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	err := c.apply(at.Index, body)
@@ -164,7 +164,7 @@ func (c *catalog) Committed(at journal.Position, body []byte) {
 }
 
 // Failed implements replica.Owner.
-func (c *catalog) Failed(err error) {
+func (c *Catalog) Failed(err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.failed = err
@@ -174,12 +174,12 @@ func (c *catalog) Failed(err error) {
 	clear(c.waiting)
 }
 
-// put adds a stream, or records a change of it, and returns once that is durable.
-func (c *catalog) put(e *entry) error {
-	if err := c.announce(e); err != nil {
+// Put adds a stream, or records a change of it, and returns once that is durable.
+func (c *Catalog) Put(a *Assignment) error {
+	if err := c.markReplicated(a); err != nil {
 		return err
 	}
-	body, err := json.Marshal(e)
+	body, err := json.Marshal(a)
 	if err != nil {
 		return err
 	}
@@ -203,100 +203,100 @@ func (c *catalog) put(e *entry) error {
 	return <-done
 }
 
-// announce writes the file with the other magic before the first replicated stream is added.
-func (c *catalog) announce(e *entry) error {
+// markReplicated writes the file with the other magic before the first replicated stream is added.
+func (c *Catalog) markReplicated(a *Assignment) error {
 	c.mu.Lock()
-	first := e.Founders != nil && !c.replicated
+	first := a.InitialVoters != nil && !c.replicated
 	if first {
 		c.replicated, c.changed = true, true
 	}
 	c.mu.Unlock()
 	if first {
-		return c.save()
+		return c.Save()
 	}
 	return nil
 }
 
-// of lists the streams of an account that are being served.
-func (c *catalog) of(account string) (list []*entry) {
+// List lists the streams of an account that are being served.
+func (c *Catalog) List(account string) (list []*Assignment) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, e := range c.entries {
-		if e.Account == account && !e.Deleted && e.Aside == "" {
-			list = append(list, e)
+	for _, a := range c.entries {
+		if a.Account == account && !a.Deleted && a.Aside == "" {
+			list = append(list, a)
 		}
 	}
 	return list
 }
 
-// seen is how far the entries know a roster.
-func (c *catalog) seen(wrote func(*entry) bool) (index uint64) {
+// LastMetaIndex is how far the entries know a roster.
+func (c *Catalog) LastMetaIndex(wrote func(*Assignment) bool) (index uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, e := range c.entries {
-		if wrote(e) {
-			index = max(index, e.Seen)
+	for _, a := range c.entries {
+		if wrote(a) {
+			index = max(index, a.MetaIndex)
 		}
 	}
 	return index
 }
 
-// unlisted are the streams that this server had before it belonged to a cluster, and that the roster does not list yet.
+// Unlisted are the streams that this server had before it belonged to a cluster, and that the roster does not list yet.
 // It is called all the time.
-func (c *catalog) unlisted() []*entry {
+func (c *Catalog) Unlisted() []*Assignment {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.sorted {
-		return c.alone
+	if c.unlistedValid {
+		return c.unlisted
 	}
-	c.alone, c.sorted = nil, true
-	for _, e := range c.entries {
-		if !e.Deleted && e.Replicas == nil {
-			c.alone = append(c.alone, e)
+	c.unlisted, c.unlistedValid = nil, true
+	for _, a := range c.entries {
+		if !a.Deleted && a.Replicas == nil {
+			c.unlisted = append(c.unlisted, a)
 		}
 	}
-	return c.alone
+	return c.unlisted
 }
 
-// accounts counts the streams of each account.
-func (c *catalog) accounts() map[string]int {
+// Accounts counts the streams of each account.
+func (c *Catalog) Accounts() map[string]int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	count := map[string]int{}
-	for _, e := range c.entries {
-		if !e.Deleted {
-			count[e.Account]++
+	for _, a := range c.entries {
+		if !a.Deleted {
+			count[a.Account]++
 		}
 	}
 	return count
 }
 
-// deleted lists streams whose files may still be there.
-func (c *catalog) deleted() (list []*entry) {
+// Deleted lists streams whose files may still be there.
+func (c *Catalog) Deleted() (list []*Assignment) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, e := range c.entries {
-		if e.Deleted {
-			list = append(list, e)
+	for _, a := range c.entries {
+		if a.Deleted {
+			list = append(list, a)
 		}
 	}
 	return list
 }
 
-func (c *catalog) get(id journal.ID) *entry {
+func (c *Catalog) Get(id journal.ID) *Assignment {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.entries[id]
 }
 
-// forget removes a deleted stream whose files are gone, with the next save. The entry that has seen most of the roster
+// Forget removes a deleted stream whose files are gone, with the next save. The entry that has seen most of the roster
 // is kept: otherwise, after a restart, this server would take old decisions for new ones.
-func (c *catalog) forget(id journal.ID) {
+func (c *Catalog) Forget(id journal.ID) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.changed = true
 	gone, last := c.entries[id], c.entries[c.last]
-	if gone == nil || gone.Seen == 0 || last != nil && last.Roster == gone.Roster && last.Seen > gone.Seen {
+	if gone == nil || gone.MetaIndex == 0 || last != nil && last.MetaGroup == gone.MetaGroup && last.MetaIndex > gone.MetaIndex {
 		delete(c.entries, id)
 		return
 	}
@@ -306,13 +306,13 @@ func (c *catalog) forget(id journal.ID) {
 	c.last = id
 }
 
-func (c *catalog) path() string { return filepath.Join(c.dir, catalogFile) }
+func (c *Catalog) path() string { return filepath.Join(c.dir, catalogFile) }
 
 // load reads the file: the magic, a checksum, the applied index, and the entries as JSON.
-func (c *catalog) load() error {
+func (c *Catalog) load() error {
 	text, err := disk.Read(c.fs, c.path())
 	if errors.Is(err, fs.ErrNotExist) {
-		return c.never()
+		return c.checkNew()
 	}
 	if err != nil {
 		return err
@@ -328,19 +328,19 @@ func (c *catalog) load() error {
 		return fmt.Errorf("%s is damaged: its checksum is %08x, not %08x", c.path(), sum, binary.LittleEndian.Uint32(rest))
 	}
 	c.applied = binary.LittleEndian.Uint64(rest[4:])
-	var list []*entry
+	var list []*Assignment
 	if err := json.Unmarshal(rest[12:], &list); err != nil {
 		return fmt.Errorf("%s: %w", c.path(), err)
 	}
-	for _, e := range list {
-		c.entries[e.ID] = e
+	for _, a := range list {
+		c.entries[a.ID] = a
 	}
 	return nil
 }
 
-// never makes sure that there has been no file yet: if one was lost, all streams would seem to be deleted.
-func (c *catalog) never() error {
-	list, err := c.fs.List(filepath.Join(c.dir, messagesFolder))
+// checkNew makes sure that there has been no file yet: if one was lost, all streams would seem to be deleted.
+func (c *Catalog) checkNew() error {
+	list, err := c.fs.List(filepath.Join(c.dir, messagesDirName))
 	if errors.Is(err, fs.ErrNotExist) || err == nil && len(list) == 0 {
 		return nil
 	}
@@ -350,8 +350,8 @@ func (c *catalog) never() error {
 	return err
 }
 
-// save writes the file, so that the log need not keep what it contains.
-func (c *catalog) save() error {
+// Save writes the file, so that the log need not keep what it contains.
+func (c *Catalog) Save() error {
 	c.saving.Lock()
 	defer c.saving.Unlock()
 	c.mu.Lock()
@@ -359,12 +359,12 @@ func (c *catalog) save() error {
 		c.mu.Unlock()
 		return nil
 	}
-	list, magic := make([]*entry, 0, len(c.entries)), catalogMagic
+	list, magic := make([]*Assignment, 0, len(c.entries)), catalogMagic
 	if c.replicated {
 		magic = replicatedMagic
 	}
-	for _, e := range c.entries {
-		if list = append(list, e); e.Founders != nil {
+	for _, a := range c.entries {
+		if list = append(list, a); a.InitialVoters != nil {
 			magic = replicatedMagic
 		}
 	}

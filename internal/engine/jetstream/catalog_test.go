@@ -27,12 +27,12 @@ func TestTheCatalogIsSavedByOneAtATime(t *testing.T) {
 	for n := range 4 {
 		all.Go(func() {
 			for i := range 50 {
-				e := &entry{ID: journal.ID(100*n + i + 2), Config: &jsapi.StreamConfig{Name: fmt.Sprint(i)}}
-				if err := c.put(e); err != nil {
+				a := &Assignment{ID: journal.ID(100*n + i + 2), Config: &jsapi.StreamConfig{Name: fmt.Sprint(i)}}
+				if err := c.Put(a); err != nil {
 					t.Error(err)
 				}
 				for range 5 {
-					if err := c.save(); err != nil {
+					if err := c.Save(); err != nil {
 						t.Error(err)
 						return
 					}
@@ -44,7 +44,7 @@ func TestTheCatalogIsSavedByOneAtATime(t *testing.T) {
 	if err := j.Close(); err != nil {
 		t.Error(err)
 	}
-	if c = (&catalog{fs: fs, dir: "js", entries: map[journal.ID]*entry{}}); c.load() != nil || len(c.entries) != 200 {
+	if c = (&Catalog{fs: fs, dir: "js", entries: map[journal.ID]*Assignment{}}); c.load() != nil || len(c.entries) != 200 {
 		t.Errorf("the file has %d streams: %v", len(c.entries), c.load())
 	}
 }
@@ -58,7 +58,7 @@ func TestTheCatalogIsMissing(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if err := (&catalog{fs: fs, dir: "js"}).load(); (err != nil) != streams {
+		if err := (&Catalog{fs: fs, dir: "js"}).load(); (err != nil) != streams {
 			t.Errorf("streams are there: %v; error %v", streams, err)
 		}
 	}

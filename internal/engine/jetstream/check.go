@@ -108,8 +108,8 @@ type checker struct {
 	all      int64
 }
 
-func (c *checker) streams(ctx context.Context, catalog *catalog) error {
-	var list []*entry
+func (c *checker) streams(ctx context.Context, catalog *Catalog) error {
+	var list []*Assignment
 	for _, e := range catalog.entries {
 		if !e.Deleted && e.Config.Storage == jsapi.FileStorage {
 			list = append(list, e)
@@ -119,7 +119,7 @@ func (c *checker) streams(ctx context.Context, catalog *catalog) error {
 			}
 		}
 	}
-	slices.SortFunc(list, func(a, b *entry) int {
+	slices.SortFunc(list, func(a, b *Assignment) int {
 		return cmp.Or(cmp.Compare(a.Account, b.Account), cmp.Compare(a.Config.Name, b.Config.Name))
 	})
 	for _, e := range list {
@@ -135,14 +135,14 @@ func (c *checker) streams(ctx context.Context, catalog *catalog) error {
 	return nil
 }
 
-func (c *checker) messages(e *entry) string {
-	return filepath.Join(c.dir, messagesFolder, fmt.Sprintf("%016x", uint64(e.ID)))
+func (c *checker) messages(a *Assignment) string {
+	return filepath.Join(c.dir, messagesDirName, fmt.Sprintf("%016x", uint64(a.ID)))
 }
 
 // repair lets a stream continue without its damaged parts, and checks it again.
-func (c *checker) repair(ctx context.Context, e *entry, found CheckedStream) (CheckedStream, error) {
+func (c *checker) repair(ctx context.Context, a *Assignment, found CheckedStream) (CheckedStream, error) {
 	var older *journal.Journal
-	if e.Founders == nil {
+	if a.InitialVoters == nil {
 		tasks := task.NewGroup("repair")
 		defer tasks.Close()
 		var err error
@@ -151,8 +151,8 @@ func (c *checker) repair(ctx context.Context, e *entry, found CheckedStream) (Ch
 		}
 		defer older.Close()
 	}
-	options := replica.Options{ID: e.ID, Name: e.Config.Name, Config: e.Config, FS: c.real, Dir: c.messages(e), Journal: c.journal}
-	done, err := replica.Repair(ctx, options, e.Founders != nil, older, func(int64) {})
+	options := replica.Options{ID: a.ID, Name: a.Config.Name, Config: a.Config, FS: c.real, Dir: c.messages(a), Journal: c.journal}
+	done, err := replica.Repair(ctx, options, a.InitialVoters != nil, older, func(int64) {})
 	if ctx.Err() != nil || err == nil && len(done.Losses) == 0 && done.Gap == nil {
 		return found, ctx.Err()
 	}
@@ -161,7 +161,7 @@ func (c *checker) repair(ctx context.Context, e *entry, found CheckedStream) (Ch
 		return found, nil
 	}
 	c.fs = disk.Overlay(c.real)
-	now, err := c.stream(ctx, e)
+	now, err := c.stream(ctx, a)
 	for _, l := range done.Losses {
 		now.Repaired = append(now.Repaired, lost(&l))
 	}
@@ -195,26 +195,26 @@ func lost(l *store.Loss) string {
 	return fmt.Sprintf("%d of the messages %d to %d are lost; they were damaged in %s", l.Msgs, l.First, l.Last, file)
 }
 
-func (c *checker) stream(ctx context.Context, e *entry) (CheckedStream, error) {
-	found := CheckedStream{Account: e.Account, Name: e.Config.Name, ID: fmt.Sprintf("%016x", uint64(e.ID)), Replicas: max(1, len(e.Replicas))}
-	st, saved, err := store.Open(store.Options{FS: c.fs, Dir: c.messages(e)})
+func (c *checker) stream(ctx context.Context, a *Assignment) (CheckedStream, error) {
+	found := CheckedStream{Account: a.Account, Name: a.Config.Name, ID: fmt.Sprintf("%016x", uint64(a.ID)), Replicas: max(1, len(a.Replicas))}
+	st, saved, err := store.Open(store.Options{FS: c.fs, Dir: c.messages(a)})
 	if err != nil {
 		found.Damage = append(found.Damage, err.Error())
 		return found, nil
 	}
 	defer st.Close()
-	if found.Aside, err = store.Aside(c.fs, c.messages(e)); err != nil {
+	if found.Aside, err = store.Aside(c.fs, c.messages(a)); err != nil {
 		return found, err
 	}
 	state := st.State()
 	found.Messages, found.Bytes, found.First, found.Last = state.Msgs, state.Bytes, state.First, state.Last
 	for _, g := range c.journal.Groups() {
-		if g.Group == e.ID && g.Last > saved.Applied {
+		if g.Group == a.ID && g.Last > saved.Applied {
 			found.Changes = g.Last - saved.Applied
 		}
 	}
-	if e.Founders == nil { // otherwise, other servers may have what is missing
-		if g, err := c.journal.Join(e.ID, journal.Position{Index: saved.Applied}, nobody{}, false); err != nil {
+	if a.InitialVoters == nil { // otherwise, other servers may have what is missing
+		if g, err := c.journal.Join(a.ID, journal.Position{Index: saved.Applied}, nobody{}, false); err != nil {
 			found.Damage = append(found.Damage, err.Error())
 		} else {
 			g.Leave()

@@ -28,17 +28,17 @@ const (
 // pinned is called by the journal for the group that holds its oldest file. A save that fails because the server is
 // shutting down is not an error.
 func (e *Engine) pinned(id journal.ID, _ uint64) {
-	if id == catalogGroup {
+	if id == CatalogGroup {
 		e.tasks.Go("catalog", func(context.Context) {
-			if err := e.catalog.save(); err != nil && !errors.Is(err, journal.ErrClosed) {
+			if err := e.catalog.Save(); err != nil && !errors.Is(err, journal.ErrClosed) {
 				e.log.Error(err.Error())
 			}
 		})
 		return
 	}
-	if m := e.meta(); m != nil && id == m.id {
+	if g := e.group(); g != nil && id == g.id {
 		e.tasks.Go("roster", func(context.Context) {
-			if err := m.save(); err != nil && !errors.Is(err, journal.ErrClosed) {
+			if err := g.Save(); err != nil && !errors.Is(err, journal.ErrClosed) {
 				e.log.Error(err.Error())
 			}
 		})
@@ -46,24 +46,24 @@ func (e *Engine) pinned(id journal.ID, _ uint64) {
 	}
 	if id == consensus.VotesGroup {
 		e.tasks.Go("votes", func(context.Context) {
-			if err := e.shared.votes.Save(); err != nil && !errors.Is(err, journal.ErrClosed) {
+			if err := e.cluster.votes.Save(); err != nil && !errors.Is(err, journal.ErrClosed) {
 				e.log.Error(err.Error())
 			}
 		})
 		return
 	}
 	e.mu.RLock()
-	s := e.byID[id]
+	p := e.byID[id]
 	e.mu.RUnlock()
-	if s != nil {
-		s.enqueue(nil, op{run: func() { s.replica.Checkpoint() }, refuse: func(*jsapi.Error) { e.keep(id) }, anywhere: true})
+	if p != nil {
+		p.enqueue(nil, op{run: func() { p.replica.Checkpoint() }, refuse: func(*jsapi.Error) { e.moveOutOfJournal(id) }, anywhere: true})
 	}
 }
 
-// keep moves the commands of a stopped stream out of the journal. Logs that several servers share stay, because this
+// moveOutOfJournal moves the commands of a stopped stream out of the journal. Logs that several servers share stay, because this
 // server has confirmed them to the others.
-func (e *Engine) keep(id journal.ID) {
-	if entry := e.catalog.get(id); entry != nil && entry.Founders != nil {
+func (e *Engine) moveOutOfJournal(id journal.ID) {
+	if a := e.catalog.Get(id); a != nil && a.InitialVoters != nil {
 		return
 	}
 	if err := replica.Keep(e.o.FS, e.messagesDir(id), e.journal, id); err != nil {
@@ -72,65 +72,65 @@ func (e *Engine) keep(id journal.ID) {
 }
 
 // save writes a checkpoint if one is due, and closes the files of an idle stream.
-func (s *Stream) save(now int64) {
-	r := s.replica
+func (p *Partition) save(now int64) {
+	r := p.replica
 	switch {
 	case !r.Durable() || r.State() == replica.Idle:
 	case r.Copying() && !r.Dirty():
-	case r.Unsaved() >= s.engine.space.checkpoint && now >= s.saveAt:
+	case r.Unsaved() >= p.engine.space.checkpoint && now >= p.saveAt:
 		r.Checkpoint()
-	case now < s.worked+s.engine.restAfter() || s.leader != nil && len(s.leader.flights) > 0 || r.Saving():
+	case now < p.lastWork+p.engine.idleAfter() || p.leader != nil && len(p.leader.proposals) > 0 || r.Saving():
 	case r.Dirty():
 		r.Checkpoint()
 	default:
-		if next := s.nextDelivery(); next == 0 || next > now+s.engine.restAfter() {
-			s.rest()
+		if next := p.nextDelivery(); next == 0 || next > now+p.engine.idleAfter() {
+			p.becomeIdle()
 		}
 	}
 }
 
 // nextDelivery is when the next consumer has something to do, 0 for never.
-func (s *Stream) nextDelivery() int64 {
-	if s.leader == nil {
+func (p *Partition) nextDelivery() int64 {
+	if p.leader == nil {
 		return 0
 	}
-	return s.leader.agenda.first()
+	return p.leader.timers.Next()
 }
 
-// restAt is when save next has something to do, if nothing else happens.
-func (s *Stream) restAt() int64 {
-	r := s.replica
-	if !r.Durable() || r.State() == replica.Idle || r.Saving() || r.Copying() || !r.Dirty() && s.nextDelivery() != 0 {
+// idleAt is when save next has something to do, if nothing else happens.
+func (p *Partition) idleAt() int64 {
+	r := p.replica
+	if !r.Durable() || r.State() == replica.Idle || r.Saving() || r.Copying() || !r.Dirty() && p.nextDelivery() != 0 {
 		return 0
 	}
-	return s.worked + s.engine.restAfter()
+	return p.lastWork + p.engine.idleAfter()
 }
 
 // Postponed implements replica.Host.
-func (s *Stream) Postponed(err error, replayed bool) {
-	s.worked = s.now()
-	if s.saveAt = s.worked + saveAgain; replayed {
-		s.saveAt = s.worked + replayAgain
+func (p *Partition) Postponed(err error, replayed bool) {
+	p.lastWork = p.now()
+	if p.saveAt = p.lastWork + saveAgain; replayed {
+		p.saveAt = p.lastWork + replayAgain
 		return
 	}
-	if !disk.IsFull(err) || !s.engine.space.full.Load() { // otherwise the log reports it, once for all streams
-		s.engine.log.Warn(fmt.Sprintf("The checkpoint of stream %q failed, and is tried again; nothing is lost: %v", s.name, err))
+	if !disk.IsFull(err) || !p.engine.space.full.Load() { // otherwise the log reports it, once for all streams
+		p.engine.log.Warn(fmt.Sprintf("The checkpoint of stream %q failed, and is tried again; nothing is lost: %v", p.name, err))
 	}
 }
 
-// rest closes the files of an idle stream. Its consumers stay.
-func (s *Stream) rest() {
-	s.asleep.Store(s.detail())
-	if l := s.leader; l != nil {
+// becomeIdle closes the files of an idle stream. Its consumers stay.
+func (p *Partition) becomeIdle() {
+	p.idleDetail.Store(p.detail())
+	if l := p.leader; l != nil {
 		l.orphans.stop()
 		l.spare, l.ready = nil, nil
 	}
-	if at, ok := s.replica.Machine.Due(); ok {
-		s.restUntil = at
+	if at, ok := p.replica.Machine.Due(); ok {
+		p.idleUntil = at
 	}
-	s.replica.Rest()
-	s.work = work{}
-	s.scratch, s.tail, s.acks, s.replies, s.pub = nil, nil, nil, jsapi.Replies{}, nil
+	p.replica.Rest()
+	p.work = work{}
+	p.scratch, p.tail, p.acks, p.replies, p.pub = nil, nil, nil, jsapi.Replies{}, nil
 }
 
 // Settle is called once all accounts have their streams. Commands in the journal for other streams (deleted ones, or
@@ -139,12 +139,12 @@ func (s *Stream) rest() {
 func (e *Engine) Settle() error {
 	e.changing.Lock()
 	defer e.changing.Unlock()
-	for _, gone := range e.catalog.deleted() {
+	for _, gone := range e.catalog.Deleted() {
 		if err := e.discard(gone); err != nil {
 			e.log.Warn(fmt.Sprintf("Files of the deleted stream %q are left behind: %v", gone.Config.Name, err))
 		}
 	}
-	for name, streams := range e.catalog.accounts() {
+	for name, streams := range e.catalog.Accounts() {
 		e.mu.RLock()
 		known := e.tenants[name] != nil
 		e.mu.RUnlock()
@@ -156,20 +156,20 @@ func (e *Engine) Settle() error {
 		e.mu.RLock()
 		used := e.byID[found.Group] != nil
 		e.mu.RUnlock()
-		entry := e.catalog.get(found.Group)
+		a := e.catalog.Get(found.Group)
 		switch {
-		case used || found.Group == catalogGroup || e.shared != nil && e.shared.owns(found.Group):
-		case entry == nil || entry.Deleted:
+		case used || found.Group == CatalogGroup || e.cluster != nil && e.cluster.owns(found.Group):
+		case a == nil || a.Deleted:
 			e.journal.Drop(found.Group)
 		default:
-			if err := e.putAway(entry); err != nil {
-				e.log.Error(fmt.Sprintf("Cannot write a checkpoint of stream %q; its account %q no longer has JetStream: %v", entry.Config.Name, entry.Account, err))
-				e.keep(entry.ID)
+			if err := e.checkpointUnused(a); err != nil {
+				e.log.Error(fmt.Sprintf("Cannot write a checkpoint of stream %q; its account %q no longer has JetStream: %v", a.Config.Name, a.Account, err))
+				e.moveOutOfJournal(a.ID)
 			}
 		}
 	}
 	e.found = nil
-	return e.catalog.save()
+	return e.catalog.Save()
 }
 
 // warnOfUnused reports streams that no client can reach, because their account has no JetStream.
@@ -193,11 +193,11 @@ func withoutJetStream(acc *account.Account) string {
 }
 
 // discard removes everything that is left of a deleted stream.
-func (e *Engine) discard(gone *entry) error {
+func (e *Engine) discard(gone *Assignment) error {
 	if !gone.Deleted {
 		deleted := *gone
 		deleted.Deleted = true
-		if err := e.catalog.put(&deleted); err != nil {
+		if err := e.catalog.Put(&deleted); err != nil {
 			return err
 		}
 	}
@@ -205,14 +205,14 @@ func (e *Engine) discard(gone *entry) error {
 	if err := replica.RemoveAll(e.o.FS, e.messagesDir(gone.ID)); err != nil {
 		return err
 	}
-	e.catalog.forget(gone.ID)
+	e.catalog.Forget(gone.ID)
 	return nil
 }
 
-// putAway opens a stream that nobody can use, writes its checkpoint, and closes it.
-func (e *Engine) putAway(entry *entry) error {
-	s, err := newTenant(e, account.New(entry.Account), nil).load(entry)
-	end := func() { err = errors.Join(err, s.close(jsapi.ErrNotEnabledForAccount)) }
-	s.ask(end, func(*jsapi.Error) { end() }) // it may be offline
+// checkpointUnused opens a stream that nobody can use, writes its checkpoint, and closes it.
+func (e *Engine) checkpointUnused(a *Assignment) error {
+	p, err := newTenant(e, account.New(a.Account), nil).load(a)
+	end := func() { err = errors.Join(err, p.close(jsapi.ErrNotEnabledForAccount)) }
+	p.ask(end, func(*jsapi.Error) { end() }) // it may be offline
 	return err
 }

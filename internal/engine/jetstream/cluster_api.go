@@ -23,21 +23,21 @@ import (
 // Calls that change the list of streams need the consent of the servers. What only the stream's own leader knows, that
 // leader is asked for.
 
-// decides are the calls for which the servers have to agree on something.
-var decides = map[jsapi.Call]bool{
+// proposes are the calls for which the servers have to agree on something.
+var proposes = map[jsapi.Call]bool{
 	jsapi.StreamCreate: true, jsapi.StreamUpdate: true, jsapi.StreamDelete: true, jsapi.StreamPeerRemove: true, jsapi.StreamPeerEvacuate: true,
 	jsapi.StreamCancelMove: true, jsapi.ServerRemove: true, jsapi.ServerEvacuate: true, jsapi.AccountStreamMove: true, jsapi.AccountStreamCancelMove: true,
 	jsapi.AccountPurge: true,
 }
 
-// line makes such calls of an account wait for each other, without delaying other calls.
-type line struct {
+// callQueue makes such calls of an account wait for each other, without delaying other calls.
+type callQueue struct {
 	mu      sync.Mutex
 	waiting []func() // the first one is being executed
 }
 
-// take returns false if the server is shutting down.
-func (l *line) take(tasks *task.Group, call func()) bool {
+// add returns false if the server is shutting down.
+func (l *callQueue) add(tasks *task.Group, call func()) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.waiting = append(l.waiting, call); len(l.waiting) > 1 {
@@ -50,7 +50,7 @@ func (l *line) take(tasks *task.Group, call func()) bool {
 	})
 }
 
-func (l *line) next() func() {
+func (l *callQueue) next() func() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.waiting = l.waiting[1:]; len(l.waiting) == 0 {
@@ -59,19 +59,19 @@ func (l *line) next() func() {
 	return l.waiting[0]
 }
 
-// createShared creates a stream on the servers of the cluster, or returns the existing one.
-func (r *request) createShared(m *meta, config *jsapi.StreamConfig) {
+// createClustered creates a stream on the servers of the cluster, or returns the existing one.
+func (r *request) createClustered(g *Group, config *jsapi.StreamConfig) {
 	t := r.tenant
-	if e := m.named(t.account.Name, config.Name); e != nil {
-		if e.Aside != "" {
-			r.fail(jsapi.ErrStreamOfflineReason.With(e.Aside))
+	if a := g.Lookup(t.account.Name, config.Name); a != nil {
+		if a.Aside != "" {
+			r.fail(jsapi.ErrStreamOfflineReason.With(a.Aside))
 			return
 		}
-		if !jsapi.SameStream(config, e.Config) {
+		if !jsapi.SameStream(config, a.Config) {
 			r.fail(jsapi.ErrStreamNameExist)
 			return
 		}
-		r.answerFromLeader(e, true)
+		r.answerFromLeader(a, true)
 		return
 	}
 	replicas, refused := t.engine.placeNear(r.clusterOfClient(config), config, nil, 0)
@@ -79,40 +79,40 @@ func (r *request) createShared(m *meta, config *jsapi.StreamConfig) {
 		r.fail(refused)
 		return
 	}
-	e := &entry{ID: journal.ID(rand.Uint64()), Account: t.account.Name, Created: time.Now().UTC(), Config: config, Replicas: replicas}
+	a := &Assignment{ID: journal.ID(rand.Uint64()), Account: t.account.Name, Created: time.Now().UTC(), Config: config, Replicas: replicas}
 	if len(replicas) > 1 {
-		e.Founders = replicas
+		a.InitialVoters = replicas
 	}
-	if err := m.give(t.engine.tasks.Context(), &order{Stream: e}); err != nil {
+	if err := g.Propose(t.engine.tasks.Context(), &Command{Stream: a}); err != nil {
 		r.fail(refusalOf(err, jsapi.ErrStreamCreate))
 		return
 	}
 	t.client.Publish(jsapi.SubjectStreamCreated+config.Name, "", nil, t.streamAction("create", config.Name))
-	r.answerFromLeader(e, true)
+	r.answerFromLeader(a, true)
 }
 
 // entered is the roster's entry for a stream of this server, nil if there is none yet.
-func (e *Engine) entered(s *Stream) *entry {
-	if m := e.meta(); m != nil {
-		return m.stream(s.id)
+func (e *Engine) entered(p *Partition) *Assignment {
+	if g := e.group(); g != nil {
+		return g.Stream(p.id)
 	}
 	return nil
 }
 
-// updateShared changes the configuration of a stream in the cluster. logged is a revision that the stream's log has.
-func (r *request) updateShared(m *meta, e *entry, config *jsapi.StreamConfig, logged uint64) {
-	t, before := r.tenant, string(marshal(e.Config))
-	next, err := m.revise(e, func(old *entry) (*entry, *jsapi.Error) {
+// updateClustered changes the configuration of a stream in the cluster. logged is a revision that the stream's log has.
+func (r *request) updateClustered(g *Group, a *Assignment, config *jsapi.StreamConfig, logged uint64) {
+	t, before := r.tenant, string(marshal(a.Config))
+	next, err := g.Revise(a, func(old *Assignment) (*Assignment, *jsapi.Error) {
 		if string(marshal(old.Config)) != before { // another client has changed the configuration that this request was checked against
-			return nil, jsapi.ErrStreamUpdate.With(errRevision)
+			return nil, jsapi.ErrStreamUpdate.With(ErrRevision)
 		}
 		return t.engine.relocate(old, config)
 	})
 	if err == nil {
-		next, err = m.overtake(next, logged)
+		next, err = g.RaiseRevision(next, logged)
 	}
-	if errors.Is(err, errNotThere) {
-		r.leaveToSuccessor(m)
+	if errors.Is(err, ErrDeleted) {
+		r.leaveToSuccessor(g)
 		return
 	}
 	if err != nil {
@@ -125,9 +125,9 @@ func (r *request) updateShared(m *meta, e *entry, config *jsapi.StreamConfig, lo
 
 // leaveToSuccessor ends a call about a deleted stream that this server still has. If a new stream with that name
 // exists, its leader receives the call, too, and answers before this server refuses it.
-func (r *request) leaveToSuccessor(m *meta) {
+func (r *request) leaveToSuccessor(g *Group) {
 	r.later(func(ctx context.Context) {
-		if m.catchUp(ctx) && m.named(r.tenant.account.Name, r.to.Stream) == nil {
+		if g.CatchUp(ctx) && g.Lookup(r.tenant.account.Name, r.to.Stream) == nil {
 			r.fail(jsapi.ErrStreamNotFound)
 			return
 		}
@@ -143,22 +143,22 @@ func (r *request) leaveToSuccessor(m *meta) {
 
 // replace chooses the replicas for a stream's new configuration. Replicas that are no longer needed stay until others
 // have taken their place. leave are servers that the stream has to leave.
-func (e *Engine) replace(next, old *entry, leave ...consensus.Node) *jsapi.Error {
-	self := e.shared.self
+func (e *Engine) replace(next, old *Assignment, leave ...consensus.Node) *jsapi.Error {
+	self := e.cluster.self
 	if most := e.limits.Load().Replicated; most > 0 && max(1, old.Config.Replicas) < min(2, next.Config.Replicas) {
-		count := e.meta().replicated() // the server that has it may then have one more
-		if slices.ContainsFunc(old.Replicas, func(c copyOf) bool { return count[c.Server] >= most }) {
+		count := e.group().countReplicated() // the server that has it may then have one more
+		if slices.ContainsFunc(old.Replicas, func(c ReplicaRef) bool { return count[c.Server] >= most }) {
 			return jsapi.ErrInsufficientResources
 		}
 	}
 	have := slices.Clone(old.Replicas)
-	slices.SortStableFunc(have, func(a, b copyOf) int { return cmp.Compare(whether(a.Server != self), whether(b.Server != self)) })
+	slices.SortStableFunc(have, func(a, b ReplicaRef) int { return cmp.Compare(whether(a.Server != self), whether(b.Server != self)) })
 	chosen, err := e.place(next.Config, have, max(0, old.Config.MaxBytes), leave...)
 	if err != nil {
 		return err
 	}
 	for i, c := range chosen { // a server that still has a replica need not replace it with an empty one
-		if at := slices.IndexFunc(old.Leaving, func(l copyOf) bool { return l.Server == c.Server }); at >= 0 && !slices.Contains(old.Replicas, c) {
+		if at := slices.IndexFunc(old.Leaving, func(l ReplicaRef) bool { return l.Server == c.Server }); at >= 0 && !slices.Contains(old.Replicas, c) {
 			chosen[i] = old.Leaving[at]
 		}
 	}
@@ -171,14 +171,14 @@ func (e *Engine) replace(next, old *entry, leave ...consensus.Node) *jsapi.Error
 	if slices.Equal(next.Replicas, old.Replicas) {
 		return nil
 	}
-	if old.Founders == nil && old.Config.Storage == jsapi.MemoryStorage && !e.meta().understands() {
+	if old.InitialVoters == nil && old.Config.Storage == jsapi.MemoryStorage && !e.group().Upgraded() {
 		return jsapi.ErrStreamUpdate.With("a stream in memory with one replica cannot move or get others before all servers have been upgraded")
 	}
-	if old.Founders == nil {
-		next.Founders = old.Replicas // from now on, a group keeps the log
+	if old.InitialVoters == nil {
+		next.InitialVoters = old.Replicas // from now on, a group keeps the log
 	}
 	if old.Move == nil {
-		next.Move = &move{Since: time.Now().UTC(), From: old.Replicas, Placement: old.Config.Placement}
+		next.Move = &Move{Since: time.Now().UTC(), From: old.Replicas, Placement: old.Config.Placement}
 	}
 	return nil
 }
@@ -190,24 +190,24 @@ func whether(is bool) int {
 	return 0
 }
 
-// deleteShared deletes a stream of the cluster.
-func (r *request) deleteShared(m *meta) {
-	t, e := r.tenant, m.named(r.tenant.account.Name, r.to.Stream)
-	if e == nil {
+// deleteClustered deletes a stream of the cluster.
+func (r *request) deleteClustered(g *Group) {
+	t, a := r.tenant, g.Lookup(r.tenant.account.Name, r.to.Stream)
+	if a == nil {
 		r.fail(jsapi.ErrStreamNotFound)
 		return
 	}
-	if err := m.deleteStream(e); err != nil {
+	if err := g.DeleteStream(a); err != nil {
 		r.fail(refusalOf(err, jsapi.ErrStreamDelete))
 		return
 	}
-	t.client.Publish(jsapi.SubjectStreamDeleted+e.Config.Name, "", nil, t.streamAction("delete", e.Config.Name))
+	t.client.Publish(jsapi.SubjectStreamDeleted+a.Config.Name, "", nil, t.streamAction("delete", a.Config.Name))
 	r.answer(&jsapi.Done{Response: r.head(nil), Success: true})
 }
 
-// deleteStream makes the servers agree that a stream is deleted.
-func (m *meta) deleteStream(e *entry) error {
-	_, err := m.revise(e, func(old *entry) (*entry, *jsapi.Error) {
+// DeleteStream makes the servers agree that a stream is deleted.
+func (g *Group) DeleteStream(a *Assignment) error {
+	_, err := g.Revise(a, func(old *Assignment) (*Assignment, *jsapi.Error) {
 		next := *old
 		next.Deleted, next.Revision = true, old.Revision+1
 		return &next, nil
@@ -225,11 +225,11 @@ const (
 const hdrRevision = "Dunlin-Revision"
 
 // answerFromLeader responds with the info from the stream's leader. It does not block other calls.
-func (r *request) answerFromLeader(e *entry, created bool) {
+func (r *request) answerFromLeader(a *Assignment, created bool) {
 	started := r.tenant.engine.tasks.Go("ask a leader", func(ctx context.Context) {
 		ctx, cancel := context.WithTimeout(ctx, leaderMax)
 		defer cancel()
-		info := r.tenant.askLeader(ctx, e)
+		info := r.tenant.askLeader(ctx, a)
 		switch {
 		case info == nil:
 			r.fail(jsapi.ErrClusterNotAvail)
@@ -246,7 +246,7 @@ func (r *request) answerFromLeader(e *entry, created bool) {
 }
 
 // askLeader gets a stream's info from its leader, nil if none answers.
-func (t *tenant) askLeader(ctx context.Context, e *entry) *jsapi.StreamInfo {
+func (t *tenant) askLeader(ctx context.Context, e *Assignment) *jsapi.StreamInfo {
 	answers, reply := make(chan *jsapi.StreamInfo, 1), "_INBOX."+newID()
 	sub := t.client.Subscribe(reply, "", func(m *local.Msg) {
 		var a jsapi.StreamInfoResponse
@@ -276,18 +276,18 @@ func (t *tenant) askLeader(ctx context.Context, e *entry) *jsapi.StreamInfo {
 }
 
 // outdated reports whether the requester knows a newer configuration than this stream has.
-func (r *request) outdated(s *Stream) bool {
+func (r *request) outdated(p *Partition) bool {
 	want, err := strconv.ParseUint(string(wire.Field(r.msg.Header, hdrRevision)), 10, 64)
-	return err == nil && (s.entry.Load().Revision < want || !s.hasSettings(s.entry.Load()))
+	return err == nil && (p.assignment.Load().Revision < want || !p.hasSettings(p.assignment.Load()))
 }
 
 // place chooses the servers for the replicas of a stream. have are the existing replicas, the leader's first.
-func (e *Engine) place(config *jsapi.StreamConfig, have []copyOf, reserved int64, leave ...consensus.Node) ([]copyOf, *jsapi.Error) {
+func (e *Engine) place(config *jsapi.StreamConfig, have []ReplicaRef, reserved int64, leave ...consensus.Node) ([]ReplicaRef, *jsapi.Error) {
 	return e.placeNear(e.identity().Cluster, config, have, reserved, leave...)
 }
 
 // placeNear is place for a stream that belongs in a certain cluster, unless its configuration names another one.
-func (e *Engine) placeNear(cluster string, config *jsapi.StreamConfig, have []copyOf, reserved int64, leave ...consensus.Node) ([]copyOf, *jsapi.Error) {
+func (e *Engine) placeNear(cluster string, config *jsapi.StreamConfig, have []ReplicaRef, reserved int64, leave ...consensus.Node) ([]ReplicaRef, *jsapi.Error) {
 	want := placement.Want{
 		Replicas: max(1, config.Replicas), Near: cluster, UniqueTag: e.o.Members.UniqueTag,
 		MaxBytes: config.MaxBytes, Reserved: reserved, ReplicatedMax: e.limits.Load().Replicated,
@@ -310,10 +310,10 @@ func (e *Engine) placeNear(cluster string, config *jsapi.StreamConfig, have []co
 	if errors.As(err, &refused) {
 		return nil, refused
 	}
-	list := make([]copyOf, len(chosen))
+	list := make([]ReplicaRef, len(chosen))
 	for i, server := range chosen {
-		list[i] = copyOf{drawNode(), consensus.Node(server)}
-		if at := slices.IndexFunc(have, func(c copyOf) bool { return uint64(c.Server) == server }); at >= 0 {
+		list[i] = ReplicaRef{RandomNode(), consensus.Node(server)}
+		if at := slices.IndexFunc(have, func(c ReplicaRef) bool { return uint64(c.Server) == server }); at >= 0 {
 			list[i] = have[at]
 		}
 	}
@@ -322,11 +322,11 @@ func (e *Engine) placeNear(cluster string, config *jsapi.StreamConfig, have []co
 
 // candidates are the servers that may store streams. Those of other groups may not do so yet.
 func (e *Engine) candidates(storage jsapi.Storage) (list []placement.Server) {
-	m := e.meta()
-	replicated := m.replicated()
-	there := slices.DeleteFunc(e.present(), func(p Peer) bool { return p.Meta != m.id })
+	g := e.group()
+	replicated := g.countReplicated()
+	there := slices.DeleteFunc(e.present(), func(p Peer) bool { return p.Meta != g.id })
 	for _, p := range there {
-		if p.Node == e.shared.self {
+		if p.Node == e.cluster.self {
 			p.Free, p.FreeMemory = e.unreserved()
 		}
 		free := p.Free
@@ -335,7 +335,7 @@ func (e *Engine) candidates(storage jsapi.Storage) (list []placement.Server) {
 		}
 		list = append(list, placement.Server{Number: uint64(p.Node), Cluster: p.Cluster, Tags: p.Tags, Up: true, Free: free, Streams: p.Streams, Replicated: replicated[p.Node]})
 	}
-	for _, s := range m.servers() {
+	for _, s := range g.Servers() {
 		if !slices.ContainsFunc(there, func(p Peer) bool { return p.Node == s.Node }) {
 			list = append(list, placement.Server{Number: uint64(s.Node), Cluster: s.Cluster, Tags: s.Tags, Replicated: replicated[s.Node]})
 		}
@@ -343,15 +343,15 @@ func (e *Engine) candidates(storage jsapi.Storage) (list []placement.Server) {
 	return list
 }
 
-// replicated counts the streams with several replicas that each server has.
-func (m *meta) replicated() map[consensus.Node]int {
+// countReplicated counts the streams with several replicas that each server has.
+func (g *Group) countReplicated() map[consensus.Node]int {
 	count := map[consensus.Node]int{}
-	if m.engine.limits.Load().Replicated == 0 {
+	if g.engine.limits.Load().Replicated == 0 {
 		return count // there is no limit
 	}
-	for _, e := range m.streams() {
-		if e.Config.Replicas > 1 {
-			for _, c := range slices.Concat(e.Replicas, e.Leaving) {
+	for _, a := range g.Streams() {
+		if a.Config.Replicas > 1 {
+			for _, c := range slices.Concat(a.Replicas, a.Leaving) {
 				count[c.Server]++
 			}
 		}
@@ -361,14 +361,14 @@ func (m *meta) replicated() map[consensus.Node]int {
 
 // configs are the configurations of all streams of the account, on any server.
 func (t *tenant) configs() (list []*jsapi.StreamConfig) {
-	if m := t.engine.meta(); m != nil {
-		for _, e := range m.of(t.account.Name) {
-			list = append(list, e.Config)
+	if g := t.engine.group(); g != nil {
+		for _, a := range g.List(t.account.Name) {
+			list = append(list, a.Config)
 		}
 		return list
 	}
-	for _, s := range t.list() {
-		list = append(list, s.entry.Load().Config)
+	for _, p := range t.list() {
+		list = append(list, p.assignment.Load().Config)
 	}
 	return list
 }

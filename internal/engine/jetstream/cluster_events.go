@@ -19,80 +19,80 @@ func (e *Engine) system() *tenant {
 	return nil
 }
 
-// tellBoth publishes an event about a stream in the stream's account, and in the system account with the account's
+// adviseStream publishes an event about a stream in the stream's account, and in the system account with the account's
 // name. event creates it for each of them.
-func (s *Stream) tellBoth(subject string, event func(account string) any) {
-	s.tellOf(subject+s.name, event)
+func (p *Partition) adviseStream(subject string, event func(account string) any) {
+	p.adviseBoth(subject+p.name, event)
 }
 
-// tellOf is tellBoth with the complete subject.
-func (s *Stream) tellOf(subject string, event func(account string) any) {
-	if s.tenant.listens(subject) {
-		s.tenant.client.Publish(subject, "", nil, marshal(event("")))
+// adviseBoth is adviseStream with the complete subject.
+func (p *Partition) adviseBoth(subject string, event func(account string) any) {
+	if p.tenant.listens(subject) {
+		p.tenant.client.Publish(subject, "", nil, marshal(event("")))
 	}
-	if t := s.engine.system(); t != nil && t.listens(subject) {
-		t.client.Publish(subject, "", nil, marshal(event(s.tenant.account.Name)))
+	if t := p.engine.system(); t != nil && t.listens(subject) {
+		t.client.Publish(subject, "", nil, marshal(event(p.tenant.account.Name)))
 	}
 }
 
-// newStream is how long after a stream was created its first election does not count as a change of leader.
-const newStream = 10 * time.Second
+// firstElectionWithin is how long after a stream was created its first election does not count as a change of leader.
+const firstElectionWithin = 10 * time.Second
 
-// tellLeader publishes that this server now leads the stream. It runs in the loop.
-func (s *Stream) tellLeader() {
-	log := s.log.Load()
+// adviseLeader publishes that this server now leads the stream. It runs in the loop.
+func (p *Partition) adviseLeader() {
+	log := p.log.Load()
 	if log == nil {
 		return
 	}
-	if time.Since(s.entry.Load().Created) > newStream {
-		s.engine.takenOver.Add(1)
+	if time.Since(p.assignment.Load().Created) > firstElectionWithin {
+		p.engine.takenOver.Add(1)
 	}
 	e := newEvent(jsapi.TypeStreamLeader)
-	s.tellBoth(jsapi.SubjectStreamLeader, func(account string) any {
+	p.adviseStream(jsapi.SubjectStreamLeader, func(account string) any {
 		return &jsapi.GroupLeader{
-			Event: e, Account: account, Stream: s.name, Leader: s.engine.o.Server,
-			Replicas: s.engine.peers(log.Status(), s.entry.Load().locate()), Domain: s.engine.o.Domain,
+			Event: e, Account: account, Stream: p.name, Leader: p.engine.o.Server,
+			Replicas: p.engine.peers(log.Status(), p.assignment.Load().Locations()), Domain: p.engine.o.Domain,
 		}
 	})
 }
 
 // severalReplicas reports whether a consumer has several replicas from the users' point of view: ephemeral consumers
 // have one, unless the stream keeps messages for them.
-func (s *Stream) severalReplicas(c *jsapi.ConsumerConfig) bool {
+func (p *Partition) severalReplicas(c *jsapi.ConsumerConfig) bool {
 	replicas := c.Replicas
-	if replicas == 0 && c.Durable == "" && s.replica.Machine.Config().Retention == jsapi.RetainLimits {
+	if replicas == 0 && c.Durable == "" && p.replica.Machine.Config().Retention == jsapi.RetainLimits {
 		replicas = 1
 	}
-	return replicas != 1 && s.replicated()
+	return replicas != 1 && p.Replicated()
 }
 
-// tellConsumerLeader publishes that this server now leads a consumer, because it leads the stream, or because the
+// adviseConsumerLeader publishes that this server now leads a consumer, because it leads the stream, or because the
 // consumer is new. It runs in the loop.
-func (s *Stream) tellConsumerLeader(name string, config *jsapi.ConsumerConfig) {
-	if log := s.log.Load(); log != nil && s.severalReplicas(config) {
+func (p *Partition) adviseConsumerLeader(name string, config *jsapi.ConsumerConfig) {
+	if log := p.log.Load(); log != nil && p.severalReplicas(config) {
 		e := newEvent(jsapi.TypeConsumerLeader)
-		s.tellOf(jsapi.SubjectConsumerLeader+s.name+"."+name, func(account string) any {
+		p.adviseBoth(jsapi.SubjectConsumerLeader+p.name+"."+name, func(account string) any {
 			return &jsapi.GroupLeader{
-				Event: e, Account: account, Stream: s.name, Consumer: name, Leader: s.engine.o.Server,
-				Replicas: s.engine.peers(log.Status(), s.entry.Load().locate()), Domain: s.engine.o.Domain,
+				Event: e, Account: account, Stream: p.name, Consumer: name, Leader: p.engine.o.Server,
+				Replicas: p.engine.peers(log.Status(), p.assignment.Load().Locations()), Domain: p.engine.o.Domain,
 			}
 		})
 	}
 }
 
-// quorumLost is how long a stream that this server has led may have no leader before that is reported.
-const quorumLost = 2 * time.Second
+// quorumLostAfter is how long a stream that this server has led may have no leader before that is reported.
+const quorumLostAfter = 2 * time.Second
 
-// tellLost publishes that a stream has no leader, if most of its servers cannot be reached. It is called periodically.
-func (s *Stream) tellLost() {
-	since, log := s.lostAt.Load(), s.log.Load()
-	if since == 0 || log == nil || s.now()-since < int64(quorumLost) {
+// adviseQuorumLost publishes that a stream has no leader, if most of its servers cannot be reached. It is called periodically.
+func (p *Partition) adviseQuorumLost() {
+	since, log := p.lostAt.Load(), p.log.Load()
+	if since == 0 || log == nil || p.now()-since < int64(quorumLostAfter) {
 		return
 	}
-	s.lostAt.Store(0)
-	status, servers, there := log.Status(), s.entry.Load().locate(), 0
+	p.lostAt.Store(0)
+	status, servers, there := log.Status(), p.assignment.Load().Locations(), 0
 	for _, n := range status.Members.Voters {
-		if s.engine.up(servers[n]) {
+		if p.engine.up(servers[n]) {
 			there++
 		}
 	}
@@ -100,66 +100,66 @@ func (s *Stream) tellLost() {
 		return
 	}
 	e := newEvent(jsapi.TypeStreamQuorumLost)
-	s.tellBoth(jsapi.SubjectStreamQuorumLost, func(account string) any {
-		return &jsapi.QuorumLost{Event: e, Account: account, Stream: s.name, Replicas: s.engine.peers(status, servers), Domain: s.engine.o.Domain}
+	p.adviseStream(jsapi.SubjectStreamQuorumLost, func(account string) any {
+		return &jsapi.QuorumLost{Event: e, Account: account, Stream: p.name, Replicas: p.engine.peers(status, servers), Domain: p.engine.o.Domain}
 	})
-	s.Do(func() { s.tellConsumersLost(status) })
+	p.Do(func() { p.adviseConsumersLost(status) })
 }
 
-// tellConsumersLost does the same for the consumers, which then have no leader either. It runs in the loop.
-func (s *Stream) tellConsumersLost(status consensus.Status) {
-	if s.ended != nil {
+// adviseConsumersLost does the same for the consumers, which then have no leader either. It runs in the loop.
+func (p *Partition) adviseConsumersLost(status consensus.Status) {
+	if p.ended != nil {
 		return
 	}
-	for name, c := range s.replica.Consumers.ByName {
-		if !s.severalReplicas(c.Saved.Config) {
+	for name, c := range p.replica.Consumers.ByName {
+		if !p.severalReplicas(c.Saved.Config) {
 			continue
 		}
 		e := newEvent(jsapi.TypeConsumerQuorumLost)
-		s.tellOf(jsapi.SubjectConsumerQuorumLost+s.name+"."+name, func(account string) any {
+		p.adviseBoth(jsapi.SubjectConsumerQuorumLost+p.name+"."+name, func(account string) any {
 			return &jsapi.QuorumLost{
-				Event: e, Account: account, Stream: s.name, Consumer: name, Replicas: s.engine.peers(status, s.entry.Load().locate()), Domain: s.engine.o.Domain,
+				Event: e, Account: account, Stream: p.name, Consumer: name, Replicas: p.engine.peers(status, p.assignment.Load().Locations()), Domain: p.engine.o.Domain,
 			}
 		})
 	}
 }
 
 // watchStreams looks for streams that have lost their leader.
-func (m *meta) watchStreams() {
-	e := m.engine
-	var lost, followed []*Stream
+func (g *Group) watchStreams() {
+	e := g.engine
+	var lost, followed []*Partition
 	e.mu.RLock()
-	for _, s := range e.byID {
-		if s.lostAt.Load() != 0 {
-			lost = append(lost, s)
+	for _, p := range e.byID {
+		if p.lostAt.Load() != 0 {
+			lost = append(lost, p)
 		}
-		if !s.leads.Load() && s.entry.Load().Config.AllowDirect {
-			followed = append(followed, s)
+		if !p.leads.Load() && p.assignment.Load().Config.AllowDirect {
+			followed = append(followed, p)
 		}
 	}
 	e.mu.RUnlock()
-	for _, s := range lost {
-		s.tellLost()
+	for _, p := range lost {
+		p.adviseQuorumLost()
 	}
-	for _, s := range followed {
-		s.giveMeanwhile()
+	for _, p := range followed {
+		p.coverForLeader()
 	}
 }
 
-// tellLeader publishes, once in each term, that this server is the meta leader. It is called periodically.
-func (m *meta) tellLeader() {
-	if !m.leads.Load() {
+// adviseLeader publishes, once in each term, that this server is the meta leader. It is called periodically.
+func (g *Group) adviseLeader() {
+	if !g.leads.Load() {
 		return
 	}
-	status := m.log.Status()
-	if status.Term == m.told {
+	status := g.log.Status()
+	if status.Term == g.advisedTerm {
 		return
 	}
-	m.told = status.Term
-	e := m.engine
+	g.advisedTerm = status.Term
+	e := g.engine
 	if t := e.system(); t != nil && t.listens(jsapi.SubjectDomainLeader) {
 		t.client.Publish(jsapi.SubjectDomainLeader, "", nil, marshal(&jsapi.DomainLeader{
-			Event: newEvent(jsapi.TypeDomainLeader), Leader: peerID(e.shared.self), Replicas: e.peers(status, nil), Cluster: e.clusterName(), Domain: e.o.Domain,
+			Event: newEvent(jsapi.TypeDomainLeader), Leader: peerID(e.cluster.self), Replicas: e.peers(status, nil), Cluster: e.clusterName(), Domain: e.o.Domain,
 		}))
 	}
 }

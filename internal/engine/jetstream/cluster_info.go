@@ -12,20 +12,20 @@ import (
 	"dunlin/internal/proto/jsapi"
 )
 
-// server is the roster's entry for a server, nil if there is none.
-func (m *meta) server(node consensus.Node) *server {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.roster.Servers[node]
+// Server is the roster's entry for a server, nil if there is none.
+func (g *Group) Server(node consensus.Node) *Server {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.state.Servers[node]
 }
 
 // serverName is the name that users know for a server.
 func (e *Engine) serverName(node consensus.Node) string {
-	if node == e.shared.self {
+	if node == e.cluster.self {
 		return e.o.Server
 	}
-	if m := e.meta(); m != nil {
-		if s := m.server(node); s != nil {
+	if g := e.group(); g != nil {
+		if s := g.Server(node); s != nil {
 			return s.Name
 		}
 	}
@@ -52,7 +52,7 @@ func (e *Engine) publicID(node consensus.Node) string {
 
 // up reports whether another server can be reached.
 func (e *Engine) up(node consensus.Node) bool {
-	return node == e.shared.self || slices.ContainsFunc(e.o.Members.Peers(), func(p Peer) bool { return p.Node == node })
+	return node == e.cluster.self || slices.ContainsFunc(e.o.Members.Peers(), func(p Peer) bool { return p.Node == node })
 }
 
 func (e *Engine) clusterName() string {
@@ -101,34 +101,34 @@ func without(list []*jsapi.PeerInfo, server consensus.Node) []*jsapi.PeerInfo {
 	return slices.DeleteFunc(list, func(p *jsapi.PeerInfo) bool { return p.Peer == id })
 }
 
-// cluster describes which server leads the stream, and how far the others are; nil if this server is not in a cluster.
-func (s *Stream) cluster() *jsapi.ClusterInfo {
-	e := s.engine
-	if e.shared == nil {
+// ClusterInfo describes which server leads the stream, and how far the others are; nil if this server is not in a cluster.
+func (p *Partition) ClusterInfo() *jsapi.ClusterInfo {
+	e := p.engine
+	if e.cluster == nil {
 		return nil
 	}
-	info, log, entry := &jsapi.ClusterInfo{Name: e.clusterName(), Leader: e.o.Server}, s.log.Load(), s.entry.Load()
-	if log == nil || len(entry.Replicas) == 1 && entry.Move == nil && s.leads.Load() {
+	info, log, a := &jsapi.ClusterInfo{Name: e.clusterName(), Leader: e.o.Server}, p.log.Load(), p.assignment.Load()
+	if log == nil || len(a.Replicas) == 1 && a.Move == nil && p.leads.Load() {
 		return info // there are no other replicas
 	}
-	status, servers := log.Status(), entry.locate()
-	info.RaftGroup, info.Leader = raftGroup(entry.ID, entry.Config), ""
+	status, servers := log.Status(), a.Locations()
+	info.RaftGroup, info.Leader = raftGroup(a.ID, a.Config), ""
 	if status.Leader != 0 {
 		info.Leader = e.serverName(servers[status.Leader])
 	}
-	if since := s.ledSince.Load(); since > 0 {
+	if since := p.ledSince.Load(); since > 0 {
 		info.LeaderSince = new(time.Unix(0, since).UTC())
 	}
-	info.Replicas = without(e.peers(status, servers), e.shared.self)
-	if entry.Move != nil {
-		info.Desired = e.desired(info.Name, entry)
+	info.Replicas = without(e.peers(status, servers), e.cluster.self)
+	if a.Move != nil {
+		info.Desired = e.desired(info.Name, a)
 	}
 	return info
 }
 
-// clusterOf does the same for a consumer, which may ask for fewer replicas than its stream has.
-func (s *Stream) clusterOf(c *jsapi.ConsumerConfig) *jsapi.ClusterInfo {
-	info := s.cluster()
+// consumerClusterInfo does the same for a consumer, which may ask for fewer replicas than its stream has.
+func (p *Partition) consumerClusterInfo(c *jsapi.ConsumerConfig) *jsapi.ClusterInfo {
+	info := p.ClusterInfo()
 	if info != nil && c.Replicas > 0 && len(info.Replicas) >= c.Replicas {
 		info.Replicas = info.Replicas[:c.Replicas-1]
 	}
@@ -136,10 +136,10 @@ func (s *Stream) clusterOf(c *jsapi.ConsumerConfig) *jsapi.ClusterInfo {
 }
 
 // alternates lists a stream and its mirrors, if it has any: clients may read from each of them.
-func (s *Stream) alternates() (list []jsapi.StreamAlternate) {
-	e := s.engine
-	m := e.meta()
-	if m == nil {
+func (p *Partition) alternates() (list []jsapi.StreamAlternate) {
+	e := p.engine
+	g := e.group()
+	if g == nil {
 		return nil
 	}
 	origin := func(c *jsapi.StreamConfig) string {
@@ -148,10 +148,10 @@ func (s *Stream) alternates() (list []jsapi.StreamAlternate) {
 		}
 		return c.Name
 	}
-	mine := origin(s.entry.Load().Config)
-	for _, other := range m.of(s.tenant.account.Name) {
+	mine := origin(p.assignment.Load().Config)
+	for _, other := range g.List(p.tenant.account.Name) {
 		if origin(other.Config) == mine {
-			list = append(list, jsapi.StreamAlternate{Name: other.Config.Name, Domain: e.o.Domain, Cluster: m.clusterOf(other)})
+			list = append(list, jsapi.StreamAlternate{Name: other.Config.Name, Domain: e.o.Domain, Cluster: g.ClusterOf(other)})
 		}
 	}
 	if len(list) < 2 {
@@ -161,24 +161,24 @@ func (s *Stream) alternates() (list []jsapi.StreamAlternate) {
 	return list
 }
 
-// clusterOf is the name of the cluster that stores a stream.
-func (m *meta) clusterOf(e *entry) string {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if at := m.roster.Servers[e.Replicas[0].Server]; at != nil {
+// ClusterOf is the name of the cluster that stores a stream.
+func (g *Group) ClusterOf(a *Assignment) string {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if at := g.state.Servers[a.Replicas[0].Server]; at != nil {
 		return at.Cluster
 	}
-	return m.engine.clusterName() // it may just have been removed
+	return g.engine.clusterName() // it may just have been removed
 }
 
 // desired describes where a stream is moving to.
-func (e *Engine) desired(cluster string, entry *entry) *jsapi.DesiredCluster {
-	m := entry.Move
+func (e *Engine) desired(cluster string, a *Assignment) *jsapi.DesiredCluster {
+	m := a.Move
 	d := &jsapi.DesiredCluster{
 		Created: m.Since, Name: cluster, Origin: &jsapi.DesiredOrigin{Replicas: len(m.From), Placement: m.Placement},
 		Status: &jsapi.DesiredStatus{Type: "catchup", Description: "waiting for desired peers to catch up"},
 	}
-	for _, c := range entry.Replicas {
+	for _, c := range a.Replicas {
 		d.Replicas = append(d.Replicas, &jsapi.DesiredPeer{Name: e.serverName(c.Server), Offline: !e.up(c.Server), Peer: peerID(c.Server)})
 	}
 	return d

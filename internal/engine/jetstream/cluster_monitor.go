@@ -11,18 +11,18 @@ import (
 	"dunlin/internal/proto/sysapi"
 )
 
-// describe returns the meta group for monitoring.
-func (m *meta) describe() *sysapi.MetaCluster {
-	e, status := m.engine, m.log.Status()
+// Describe returns the meta group for monitoring.
+func (g *Group) Describe() *sysapi.MetaCluster {
+	e, status := g.engine, g.log.Status()
 	c := &sysapi.MetaCluster{
-		Name: e.clusterName(), Replicas: without(e.peers(status, nil), e.shared.self), ClusterSize: len(status.Members.Voters) + len(status.Members.Learners),
-		Quorum: len(status.Members.Voters)/2 + 1, Pending: int(status.Committed - status.Applied), Leads: m.leads.Load(),
+		Name: e.clusterName(), Replicas: without(e.peers(status, nil), e.cluster.self), ClusterSize: len(status.Members.Voters) + len(status.Members.Learners),
+		Quorum: len(status.Members.Voters)/2 + 1, Pending: int(status.Committed - status.Applied), Leads: g.leads.Load(),
 	}
 	if status.Leader != 0 {
 		c.Leader, c.Peer = e.serverName(status.Leader), peerID(status.Leader)
 	}
-	for _, s := range m.servers() {
-		if !status.Members.Has(s.Node) && s.Node != e.shared.self { // it has been lost but not removed yet, or it is new
+	for _, s := range g.Servers() {
+		if !status.Members.Has(s.Node) && s.Node != e.cluster.self { // it has been lost but not removed yet, or it is new
 			c.Replicas = append(c.Replicas, &jsapi.PeerInfo{Name: s.Name, Peer: peerID(s.Node), Offline: !e.up(s.Node)})
 		}
 	}
@@ -32,7 +32,7 @@ func (m *meta) describe() *sysapi.MetaCluster {
 // Raftz returns the groups of an account that this server takes part in. Without an account, these are the groups of
 // the servers themselves. It returns nil if this server is not in a cluster.
 func (e *Engine) Raftz(account, group string) sysapi.Raftz {
-	if e.shared == nil {
+	if e.cluster == nil {
 		return nil
 	}
 	out := sysapi.Raftz{}
@@ -45,7 +45,7 @@ func (e *Engine) Raftz(account, group string) sysapi.Raftz {
 		}
 		out[account][name] = g
 	}
-	if m, t := e.meta(), e.system(); m != nil && t != nil && (account == "" || account == t.account.Name) {
+	if m, t := e.group(), e.system(); m != nil && t != nil && (account == "" || account == t.account.Name) {
 		add(t.account.Name, "_meta_", e.raftGroup(m.log, nil))
 	}
 	e.mu.RLock()
@@ -54,14 +54,14 @@ func (e *Engine) Raftz(account, group string) sysapi.Raftz {
 	if t == nil {
 		return out
 	}
-	for _, s := range t.list() {
-		if log := s.log.Load(); log != nil {
-			entry := s.entry.Load()
-			g := e.raftGroup(log, entry.locate())
-			if since := s.ledSince.Load(); since > 0 {
+	for _, p := range t.list() {
+		if log := p.log.Load(); log != nil {
+			a := p.assignment.Load()
+			g := e.raftGroup(log, a.Locations())
+			if since := p.ledSince.Load(); since > 0 {
 				g.LeaderSince = new(time.Unix(0, since).UTC())
 			}
-			add(account, raftGroup(entry.ID, entry.Config), g)
+			add(account, raftGroup(a.ID, a.Config), g)
 		}
 	}
 	return out
@@ -70,7 +70,7 @@ func (e *Engine) Raftz(account, group string) sysapi.Raftz {
 func (e *Engine) raftGroup(log *consensus.Log, servers map[consensus.Node]consensus.Node) *sysapi.RaftGroup {
 	status := log.Status()
 	g := &sysapi.RaftGroup{
-		ID: peerID(e.shared.self), State: sysapi.RaftFollower, Size: len(status.Members.Voters), Quorum: len(status.Members.Voters)/2 + 1,
+		ID: peerID(e.cluster.self), State: sysapi.RaftFollower, Size: len(status.Members.Voters), Quorum: len(status.Members.Voters)/2 + 1,
 		Committed: status.Committed, Applied: status.Applied, Term: status.Term, LastIndex: status.Last, Peers: map[string]sysapi.RaftPeer{},
 	}
 	server := func(replica consensus.Node) consensus.Node {
@@ -85,7 +85,7 @@ func (e *Engine) raftGroup(log *consensus.Log, servers map[consensus.Node]consen
 		}
 	}
 	for _, n := range slices.Concat(status.Members.Voters, status.Members.Learners) {
-		if at := server(n); at != e.shared.self {
+		if at := server(n); at != e.cluster.self {
 			g.Peers[peerID(at)] = sysapi.RaftPeer{Name: e.serverName(at), Known: true}
 		}
 	}
@@ -103,15 +103,15 @@ func (e *Engine) raftGroup(log *consensus.Log, servers map[consensus.Node]consen
 // behind are the streams that this server leads, and whose replica on the given server is not current.
 func (e *Engine) behind(server consensus.Node) (names []string) {
 	for _, t := range e.enabled() {
-		for _, s := range t.list() {
-			log := s.log.Load()
-			if log == nil || !s.leads.Load() {
+		for _, p := range t.list() {
+			log := p.log.Load()
+			if log == nil || !p.leads.Load() {
 				continue
 			}
-			servers := s.entry.Load().locate()
+			servers := p.assignment.Load().Locations()
 			for _, r := range log.Status().Replicas {
 				if servers[r.Replica] == server && !current(r) {
-					names = append(names, t.account.Name+" > "+s.name)
+					names = append(names, t.account.Name+" > "+p.name)
 				}
 			}
 		}
@@ -125,45 +125,45 @@ const healthMax = time.Second
 // ClusterHealth looks for replicas on this server that are missing or not current. If there are none, the next server
 // may be restarted. With metaOnly, it only checks the meta group. Where nats-server has a text, this is the same.
 func (e *Engine) ClusterHealth(metaOnly bool) *sysapi.HealthFault {
-	if e.shared == nil {
+	if e.cluster == nil {
 		return nil
 	}
 	fault := func(format string, args ...any) *sysapi.HealthFault {
 		return &sysapi.HealthFault{Type: sysapi.HealthJetStream, Error: fmt.Sprintf(format, args...)}
 	}
-	if e.shared.removed.Load() {
+	if e.cluster.removed.Load() {
 		return fault("this server was removed from the cluster; start it with an empty store_dir")
 	}
-	m := e.meta()
-	if m == nil || m.log.Leader() == 0 {
+	g := e.group()
+	if g == nil || g.log.Leader() == 0 {
 		return fault("JetStream has not established contact with a meta leader")
 	}
 	ctx, cancel := context.WithTimeout(e.tasks.Context(), healthMax)
 	defer cancel()
-	if !m.learned(ctx) {
+	if !g.CaughtUp(ctx) {
 		return fault("JetStream is not current with the meta leader")
 	}
 	if metaOnly {
 		return nil
 	}
-	if why := m.missingReplicas(); why != "" {
+	if why := g.missingReplicas(); why != "" {
 		return fault("%s", why)
 	}
 	leaders := map[consensus.Node]bool{} // they have to report how far this server is
 	for _, t := range e.enabled() {
-		for _, s := range t.list() {
-			if s.replicated() && s.fault.Load() != nil { // its leader only knows that the log is complete
-				return fault("JetStream stream '%s > %s' is not current", t.account.Name, s.name)
+		for _, p := range t.list() {
+			if p.Replicated() && p.fault.Load() != nil { // its leader only knows that the log is complete
+				return fault("JetStream stream '%s > %s' is not current", t.account.Name, p.name)
 			}
-			log := s.log.Load()
-			if log == nil || s.leads.Load() {
+			log := p.log.Load()
+			if log == nil || p.leads.Load() {
 				continue
 			}
 			leader := log.Leader()
 			if leader == 0 {
-				return fault("JetStream stream '%s > %s' is not current", t.account.Name, s.name)
+				return fault("JetStream stream '%s > %s' is not current", t.account.Name, p.name)
 			}
-			leaders[s.entry.Load().locate()[leader]] = true
+			leaders[p.assignment.Load().Locations()[leader]] = true
 		}
 	}
 	var behind []string

@@ -13,12 +13,12 @@ import (
 // stream's loop.
 type Consumer struct {
 	*replica.Consumer
-	stream *Stream
+	stream *Partition
 	leader *leader
 
 	dispatch *consumer.Dispatch // nil: the consumer was deleted, or another server leads it
 	prefix   string             // of the reply subjects
-	due      date
+	deadline Deadline
 	ready    bool           // it is among the leader's ready
 	inFlight bool           // it is among the leader's inFlight
 	changed  bool           // it has something to report to the log
@@ -26,7 +26,7 @@ type Consumer struct {
 	bound    bool
 }
 
-func (c *Consumer) date() *date { return &c.due }
+func (c *Consumer) Deadline() *Deadline { return &c.deadline }
 
 // consumer returns a consumer by its name; nil if there is none.
 func (l *leader) consumer(name string) *Consumer {
@@ -51,31 +51,31 @@ func (l *leader) consumers() []*Consumer {
 	return list
 }
 
-// lead begins to deliver messages for a consumer, whose state includes all committed commands.
-func (l *leader) lead(now int64, of *replica.Consumer) {
+// startConsumer begins to deliver messages for a consumer, whose state includes all committed commands.
+func (l *leader) startConsumer(now int64, of *replica.Consumer) {
 	config := l.replica.Machine.Config()
 	c := &Consumer{Consumer: of, stream: l.stream, leader: l}
-	c.address()
+	c.setAckPrefix()
 	c.dispatch = consumer.NewDispatch(config, of.Saved.Config, &of.State, l.replica.Store, now)
 	of.Led = c
-	c.listen()
+	c.watchInterest()
 	c.bind(now)
-	l.stream.know(c, true)
-	l.stream.tellConsumerLeader(of.Name, of.Saved.Config)
+	l.stream.setKnown(c, true)
+	l.stream.adviseConsumerLeader(of.Name, of.Saved.Config)
 }
 
-// address sets the subjects at which clients acknowledge messages.
-func (c *Consumer) address() {
+// setAckPrefix sets the subjects at which clients acknowledge messages.
+func (c *Consumer) setAckPrefix() {
 	c.prefix = jsapi.Scoped(jsapi.AckPrefix(c.stream.name, c.Name), c.stream.tenant.replyScope())
 }
 
 // end stops delivering. Clients that are waiting for messages receive the reason.
 func (c *Consumer) end(reason string) {
-	c.stream.know(c, false)
+	c.stream.setKnown(c, false)
 	if c.watch != nil {
 		c.watch.Stop()
 	}
-	c.leader.agenda.set(c, 0)
+	c.leader.timers.Set(c, 0)
 	c.dispatch.End(reason, (*outlet)(c))
 	c.dispatch, c.Led = nil, nil
 }
@@ -87,7 +87,7 @@ func (c *Consumer) Configured(now int64) {
 		c.watch.Stop()
 		c.watch = nil
 	}
-	c.listen()
+	c.watchInterest()
 	c.bind(now)
 }
 
@@ -107,10 +107,10 @@ func (c *Consumer) Reset(now int64) {
 // Removed implements replica.Led.
 func (c *Consumer) Removed() { c.end(consumer.ConsumerDeleted) }
 
-// listen notifies the consumer when clients subscribe to its deliver subject, or stop.
-func (c *Consumer) listen() {
+// watchInterest notifies the consumer when clients subscribe to its deliver subject, or stop.
+func (c *Consumer) watchInterest() {
 	if to := c.Saved.Config.DeliverSubject; to != "" {
-		c.watch = c.stream.tenant.account.Watch(to, func() { c.stream.hear(c) })
+		c.watch = c.stream.tenant.account.Watch(to, func() { c.stream.noteInterest(c) })
 	}
 }
 
@@ -146,8 +146,8 @@ func (l *leader) wakeConsumers() {
 	}
 }
 
-// stored wakes the consumers that are waiting for messages after last.
-func (l *leader) stored(last uint64) {
+// wakeForNewMessages wakes the consumers that are waiting for messages after last.
+func (l *leader) wakeForNewMessages(last uint64) {
 	l.replica.Consumers.Added(last, func(of *replica.Consumer) {
 		if c, ok := of.Led.(*Consumer); ok && !c.ready && c.dispatch.Hungry() {
 			c.wake()
@@ -163,8 +163,8 @@ func (l *leader) noteInFlight(c *Consumer) {
 	}
 }
 
-// removed makes consumers forget messages that have left the stream, because of a purge or otherwise.
-func (l *leader) removed(first, removals uint64, purged bool) {
+// forgetRemoved makes consumers forget messages that have left the stream, because of a purge or otherwise.
+func (l *leader) forgetRemoved(first, removals uint64, purged bool) {
 	st := l.replica.Store
 	if st.Removals() == removals && st.First() == first {
 		return

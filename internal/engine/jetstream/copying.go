@@ -18,15 +18,15 @@ import (
 
 // The first byte of a frame between servers is its type.
 const (
-	frameRaft   = consensus.FrameKind
-	frameOrder  = 2 // for the meta group's leader
-	frameFound  = 3
-	frameInvite = 4
-	frameCopy   = 5 // a part of a copied state, or an answer to one
-	frameRepair = 6 // a replica is damaged, and needs a copy
+	frameRaft      = consensus.FrameKind
+	frameCommand   = 2 // for the meta group's leader
+	frameBootstrap = 3
+	frameInvite    = 4
+	frameSnapshot  = 5 // a part of a copied state, or an answer to one
+	frameRepair    = 6 // a replica is damaged, and needs a copy
 	// questions between servers about streams, and their answers
-	frameQuestion = 10
-	frameFinding  = 11
+	frameRequest  = 10
+	frameResponse = 11
 	frameAudit    = 12
 )
 
@@ -38,25 +38,25 @@ func (e *Engine) Receive(frame []byte) error {
 	body := frame[1:]
 	switch frame[0] {
 	case frameRaft:
-		return e.shared.groups.Receive(frame)
-	case frameOrder:
-		if m := e.meta(); m != nil {
-			return m.ordered(body)
+		return e.cluster.groups.Receive(frame)
+	case frameCommand:
+		if g := e.group(); g != nil {
+			return g.receiveCommand(body)
 		}
 		return nil
-	case frameFound:
-		return e.proposed(body)
+	case frameBootstrap:
+		return e.receiveBootstrap(body)
 	case frameInvite:
-		return e.invited(body)
-	case frameCopy:
-		return e.shared.transfers.Receive(frame)
+		return e.receiveInvitation(body)
+	case frameSnapshot:
+		return e.cluster.transfers.Receive(frame)
 	case frameRepair:
 		return e.repairOther(body)
-	case frameQuestion:
+	case frameRequest:
 		return e.asked(body)
 	case frameAudit:
 		return e.audited(body)
-	case frameFinding:
+	case frameResponse:
 		return e.learn(body)
 	}
 	return fmt.Errorf("a frame of another server has the unknown kind %d", frame[0])
@@ -64,25 +64,25 @@ func (e *Engine) Receive(frame []byte) error {
 
 // A replica that needs commands that no journal has any more gets a copy of the whole state. The leader sends it in
 // sections, little endian: a kind (uint8), the length of the contents, and their CRC-32C (uint32 each). The first
-// section is a copyStream, or a copyRoster, which is the only one.
+// section is a sectionStream, or a sectionMetadata, which is the only one.
 const (
-	copyStream   = 1 + iota // the number of the stream's group, uint64
-	copyMessages            // as they are stored
-	copyEnd                 // the position of the last command, two uint64, and the rest of the state
-	copyRoster              // a savedMeta, alone
+	sectionStream   = 1 + iota // the number of the stream's group, uint64
+	sectionMessages            // as they are stored
+	sectionEnd                 // the position of the last command, two uint64, and the rest of the state
+	sectionMetadata            // a savedState, alone
 	// Only for a replica that has reported what it has:
-	copyBase // what it has: two uint64
-	copyGaps // which of its messages have left the stream
+	sectionBase // what it has: two uint64
+	sectionGaps // which of its messages have left the stream
 )
 
 const (
-	copiesMax     = 2         // that a server sends at the same time
-	copyPiece     = 256 << 10 // read by the stream's loop at once
-	copySection   = 1 << 30   // the longest section
-	copyGrowth    = 1 << 20   // a long one is read in steps of this size, so that its length alone takes up no memory
+	snapshotsMax  = 2         // that a server sends at the same time
+	snapshotChunk = 256 << 10 // read by the stream's loop at once
+	sectionMax    = 1 << 30   // the longest section
+	sectionGrowth = 1 << 20   // a long one is read in steps of this size, so that its length alone takes up no memory
 	sectionLength = 1 + 4 + 4
 
-	copyAgain = time.Second // after a failure
+	snapshotRetry = time.Second // after a failure
 )
 
 func writeSection(w io.Writer, kind byte, body []byte) error {
@@ -102,12 +102,12 @@ func readSection(r io.Reader) (kind byte, body []byte, err error) {
 		return 0, nil, err
 	}
 	length := int(binary.LittleEndian.Uint32(head[1:]))
-	if length > copySection {
+	if length > sectionMax {
 		return 0, nil, errSection
 	}
 	for len(body) < length {
 		from := len(body)
-		body = append(body, make([]byte, min(length-from, max(copyGrowth, from)))...)
+		body = append(body, make([]byte, min(length-from, max(sectionGrowth, from)))...)
 		if _, err := io.ReadFull(r, body[from:]); err != nil {
 			return 0, nil, err
 		}
@@ -118,88 +118,88 @@ func readSection(r io.Reader) (kind byte, body []byte, err error) {
 	return head[0], body, nil
 }
 
-// copyTo sends a state to another replica of a log, and returns the last command that the replica then has, for
+// sendSnapshot sends a state to another replica of a log, and returns the last command that the replica then has, for
 // [consensus.Log.Copied]. write returns the last command in the state.
-func (e *Engine) copyTo(ctx context.Context, l *consensus.Log, to consensus.Node, what string, write func(w io.Writer) (upTo uint64, err error)) (upTo uint64) {
-	err := e.shared.transfers.Copy(ctx, uint64(l.Server(to)), func(w io.Writer) (err error) {
+func (e *Engine) sendSnapshot(ctx context.Context, l *consensus.Log, to consensus.Node, what string, write func(w io.Writer) (upTo uint64, err error)) (upTo uint64) {
+	err := e.cluster.transfers.Copy(ctx, uint64(l.Server(to)), func(w io.Writer) (err error) {
 		upTo, err = write(w)
 		return err
 	})
 	if err != nil {
-		e.notCopied(ctx, what, err)
+		e.snapshotFailed(ctx, what, err)
 		return 0
 	}
 	return upTo
 }
 
-// notCopied reports why a copy failed, and waits until it is time for another attempt.
-func (e *Engine) notCopied(ctx context.Context, what string, err error) {
+// snapshotFailed reports why a copy failed, and waits until it is time for another attempt.
+func (e *Engine) snapshotFailed(ctx context.Context, what string, err error) {
 	if ctx.Err() != nil {
 		return
 	}
 	e.log.Warn(fmt.Sprintf("Could not copy %s to a server that has missed too much of it; trying again: %v", what, err))
 	select {
-	case <-time.After(copyAgain):
+	case <-time.After(snapshotRetry):
 	case <-ctx.Done():
 	}
 }
 
 // Behind implements consensus.Source.
-func (s *Stream) Behind(l *consensus.Log, to consensus.Node) {
-	e := s.engine
-	if !e.shared.beginCopy(s.id, to) {
+func (p *Partition) Behind(l *consensus.Log, to consensus.Node) {
+	e := p.engine
+	if !e.cluster.beginOutgoing(p.id, to) {
 		return
 	}
 	e.tasks.Go("copy", func(ctx context.Context) {
 		select {
-		case e.shared.copies <- struct{}{}:
-			upTo, what := uint64(0), fmt.Sprintf("stream %q", s.name)
-			if base, err := e.baseOf(ctx, s.id, l.Server(to)); err == nil {
-				upTo = e.copyTo(ctx, l, to, what, func(w io.Writer) (uint64, error) { return s.writeCopy(ctx, w, l, to, base) })
+		case e.cluster.snapshotSlots <- struct{}{}:
+			upTo, what := uint64(0), fmt.Sprintf("stream %q", p.name)
+			if base, err := e.baseOf(ctx, p.id, l.Server(to)); err == nil {
+				upTo = e.sendSnapshot(ctx, l, to, what, func(w io.Writer) (uint64, error) { return p.writeSnapshot(ctx, w, l, to, base) })
 			} else {
-				e.notCopied(ctx, what, err)
+				e.snapshotFailed(ctx, what, err)
 			}
-			<-e.shared.copies
-			e.shared.endCopy(s.id, to) // Raft may want another copy immediately
+			<-e.cluster.snapshotSlots
+			e.cluster.endOutgoing(p.id, to) // Raft may want another copy immediately
 			l.Copied(to, upTo)
 		case <-ctx.Done():
 		}
 	})
 }
 
-// departure is a copy that is being sent to another replica.
-type departure struct {
+// outgoing is a copy that is being sent to another replica.
+type outgoing struct {
 	stream journal.ID
 	to     consensus.Node
 }
 
-// beginCopy registers a copy, unless there already is one, which will report its own result.
-func (s *shared) beginCopy(stream journal.ID, to consensus.Node) bool {
+// beginOutgoing registers a copy, unless there already is one, which will report its own result.
+func (s *cluster) beginOutgoing(stream journal.ID, to consensus.Node) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.departures == nil {
-		s.departures = map[departure]bool{}
+	if s.outgoing == nil {
+		s.outgoing = map[outgoing]bool{}
 	}
-	d := departure{stream, to}
-	if s.departures[d] {
+	d := outgoing{stream, to}
+	if s.outgoing[d] {
 		return false
 	}
-	s.departures[d] = true
+	s.outgoing[d] = true
 	return true
 }
 
-func (s *shared) endCopy(stream journal.ID, to consensus.Node) {
+func (s *cluster) endOutgoing(stream journal.ID, to consensus.Node) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	delete(s.departures, departure{stream, to})
+	delete(s.outgoing, outgoing{stream, to})
 }
 
 // How long the leader of a stream waits for another server to report what it has of it.
 const (
-	baseWait  = 5 * time.Second
-	baseTries = 3
-	baseLook  = 20 * time.Millisecond // until its files are ready,
-	baseMost  = time.Minute           // or it gets everything
+	baseWait    = 5 * time.Second
+	baseTries   = 3
+	basePoll    = 20 * time.Millisecond // until its files are ready,
+	baseWaitMax = time.Minute           // or it gets everything
 )
 
 var errSilentReplica = errors.New("it does not answer")
@@ -216,7 +216,7 @@ func (e *Engine) baseOf(ctx context.Context, id journal.ID, server consensus.Nod
 		switch {
 		case answer == nil:
 			tries++
-		case !answer.Preparing || time.Since(began) > baseMost:
+		case !answer.Preparing || time.Since(began) > baseWaitMax:
 			return answer.Has, nil
 		}
 	}
@@ -226,11 +226,11 @@ func (e *Engine) baseOf(ctx context.Context, id journal.ID, server consensus.Nod
 // base is what this server has of a stream, for the stream's leader. If preparing is set, the leader has to ask again.
 func (e *Engine) base(id journal.ID) (base *replica.Base, preparing bool) {
 	e.mu.RLock()
-	s := e.byID[id]
+	p := e.byID[id]
 	e.mu.RUnlock()
-	for until := time.Now().Add(baseWait / 2); s != nil; time.Sleep(baseLook) {
+	for until := time.Now().Add(baseWait / 2); p != nil; time.Sleep(basePoll) {
 		ready := false
-		err := s.inLoop(func() error { base, ready = s.replica.Base(); return nil })
+		err := p.inLoop(func() error { base, ready = p.replica.Base(); return nil })
 		if ready || err != nil {
 			return base, false
 		}
@@ -241,43 +241,43 @@ func (e *Engine) base(id journal.ID) (base *replica.Base, preparing bool) {
 	return nil, false
 }
 
-// writeCopy reads the state in pieces, so that the loop can do other work in between. With a base, it leaves out what
+// writeSnapshot reads the state in pieces, so that the loop can do other work in between. With a base, it leaves out what
 // that contains.
-func (s *Stream) writeCopy(ctx context.Context, w io.Writer, l *consensus.Log, to consensus.Node, base *replica.Base) (uint64, error) {
-	if err := writeSection(w, copyStream, binary.LittleEndian.AppendUint64(nil, uint64(s.id))); err != nil {
+func (p *Partition) writeSnapshot(ctx context.Context, w io.Writer, l *consensus.Log, to consensus.Node, base *replica.Base) (uint64, error) {
+	if err := writeSection(w, sectionStream, binary.LittleEndian.AppendUint64(nil, uint64(p.id))); err != nil {
 		return 0, err
 	}
 	var reading *replica.Reading
 	// This server need not be the leader yet: that requires most of the others to have its entries.
 	read := func(do func() error) error {
-		return s.inLoop(func() error {
-			if s.ended != nil {
-				return s.ended
+		return p.inLoop(func() error {
+			if p.ended != nil {
+				return p.ended
 			}
 			return do()
 		})
 	}
-	if err := read(func() error { reading = s.replica.Read(to, base); return nil }); err != nil {
+	if err := read(func() error { reading = p.replica.Read(to, base); return nil }); err != nil {
 		return 0, err
 	}
-	defer s.Do(reading.Close)
+	defer p.Do(reading.Close)
 	if base := reading.Base(); base != nil {
-		if err := writeSection(w, copyBase, binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(nil, base.Index), base.Last)); err != nil {
+		if err := writeSection(w, sectionBase, binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(nil, base.Index), base.Last)); err != nil {
 			return 0, err
 		}
 	}
 	var piece, rest []byte
 	var at journal.Position
 	var next, last uint64
-	p := newPace(s.engine.journal.Syncs)
+	pacing := newPacer(p.engine.journal.Syncs)
 	for rest == nil {
-		kind := byte(copyGaps)
+		kind := byte(sectionGaps)
 		err := read(func() (err error) {
 			if piece, err = reading.Gaps(piece[:0]); err != nil || len(piece) > 0 {
 				return err
 			}
-			kind = copyMessages
-			if piece, err = reading.Messages(piece, copyPiece); err == nil && len(piece) == 0 {
+			kind = sectionMessages
+			if piece, err = reading.Messages(piece, snapshotChunk); err == nil && len(piece) == 0 {
 				if at, rest, err = reading.End(); err == nil {
 					l.Keep(to, at.Index)
 				}
@@ -289,7 +289,7 @@ func (s *Stream) writeCopy(ctx context.Context, w io.Writer, l *consensus.Log, t
 			err = writeSection(w, kind, piece)
 		}
 		if err == nil && rest == nil {
-			err = p.rest(ctx, next, last)
+			err = pacing.wait(ctx, next, last)
 		}
 		if err != nil {
 			return 0, err
@@ -300,7 +300,7 @@ func (s *Stream) writeCopy(ctx context.Context, w io.Writer, l *consensus.Log, t
 
 func writeEnd(w io.Writer, at journal.Position, rest []byte) error {
 	head := binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(nil, at.Index), at.Term)
-	return writeSection(w, copyEnd, append(head, rest...))
+	return writeSection(w, sectionEnd, append(head, rest...))
 }
 
 func readEnd(body []byte) (at journal.Position, rest []byte, err error) {
@@ -312,49 +312,49 @@ func readEnd(body []byte) (at journal.Position, rest []byte, err error) {
 
 var errNoStream = errors.New("this server does not have the stream")
 
-// receiveCopy receives a state from another server.
-func (e *Engine) receiveCopy(ctx context.Context, _ uint64, r io.ReadCloser) error {
+// receiveSnapshot receives a state from another server.
+func (e *Engine) receiveSnapshot(ctx context.Context, _ uint64, r io.ReadCloser) error {
 	kind, body, err := readSection(r)
 	if err != nil {
 		return err
 	}
-	if m := e.meta(); kind == copyRoster && m != nil {
-		return m.takeCopy(ctx, body)
+	if g := e.group(); kind == sectionMetadata && g != nil {
+		return g.receiveSnapshot(ctx, body)
 	}
-	if kind != copyStream || len(body) != 8 {
+	if kind != sectionStream || len(body) != 8 {
 		return errSection
 	}
 	id := journal.ID(binary.LittleEndian.Uint64(body))
 	e.mu.RLock()
-	s := e.byID[id]
+	p := e.byID[id]
 	e.mu.RUnlock()
-	if s == nil {
+	if p == nil {
 		return errNoStream
 	}
-	defer e.shared.supersede(id, r)()
-	err = s.takeCopy(ctx, r)
+	defer e.cluster.supersede(id, r)()
+	err = p.readSnapshot(ctx, r)
 	if err != nil && ctx.Err() == nil {
-		e.log.Warn(fmt.Sprintf("Stream %q could not be copied from the server that leads it; it is tried again: %v", s.name, err))
+		e.log.Warn(fmt.Sprintf("Stream %q could not be copied from the server that leads it; it is tried again: %v", p.name, err))
 	}
 	return err
 }
 
-// arrival is a copy that is being received from another server.
-type arrival struct {
+// incoming is a copy that is being received from another server.
+type incoming struct {
 	from io.Closer
 	over chan struct{}
 }
 
 // supersede ends a copy of the stream that is still being received, if there is one: its sender may have gone. Call the
 // result at the end of the new copy.
-func (s *shared) supersede(id journal.ID, r io.Closer) (end func()) {
-	a := &arrival{r, make(chan struct{})}
+func (s *cluster) supersede(id journal.ID, r io.Closer) (end func()) {
+	a := &incoming{r, make(chan struct{})}
 	s.mu.Lock()
-	if s.arrivals == nil {
-		s.arrivals = map[journal.ID]*arrival{}
+	if s.incoming == nil {
+		s.incoming = map[journal.ID]*incoming{}
 	}
-	before := s.arrivals[id]
-	s.arrivals[id] = a
+	before := s.incoming[id]
+	s.incoming[id] = a
 	s.mu.Unlock()
 	if before != nil {
 		before.from.Close()
@@ -363,32 +363,32 @@ func (s *shared) supersede(id journal.ID, r io.Closer) (end func()) {
 	return func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		if s.arrivals[id] == a {
-			delete(s.arrivals, id)
+		if s.incoming[id] == a {
+			delete(s.incoming, id)
 		}
 		close(a.over)
 	}
 }
 
 // inLoop runs a function in the loop, whatever the stream's state, and returns when it is done.
-func (s *Stream) inLoop(run func() error) (err error) {
+func (p *Partition) inLoop(run func() error) (err error) {
 	done := make(chan error, 1)
-	s.Do(func() { done <- run() })
+	p.Do(func() { done <- run() })
 	select {
 	case err = <-done:
 		return err
-	case <-s.engine.tasks.Context().Done():
+	case <-p.engine.tasks.Context().Done():
 		return errStopping
 	}
 }
 
-func (s *Stream) takeCopy(ctx context.Context, r io.Reader) error {
+func (p *Partition) readSnapshot(ctx context.Context, r io.Reader) error {
 	kind, body, err := readSection(r)
 	if err != nil {
 		return err
 	}
 	var base *replica.Base
-	if kind == copyBase {
+	if kind == sectionBase {
 		if len(body) != 16 {
 			return errSection
 		}
@@ -398,25 +398,25 @@ func (s *Stream) takeCopy(ctx context.Context, r io.Reader) error {
 		}
 	}
 	var c *replica.Copy
-	if err := s.inLoop(func() (err error) { c, err = s.replica.BeginCopy(base); return err }); err != nil {
+	if err := p.inLoop(func() (err error) { c, err = p.replica.BeginCopy(base); return err }); err != nil {
 		return err
 	}
-	defer s.Do(func() { s.replica.EndCopy(c) })
+	defer p.Do(func() { p.replica.EndCopy(c) })
 	defer c.Discard()
 	for ; ; kind, body, err = readSection(r) {
 		switch {
 		case err != nil:
 			return err
-		case kind == copyMessages:
+		case kind == sectionMessages:
 			err = c.Add(body)
-		case kind == copyGaps && base != nil:
+		case kind == sectionGaps && base != nil:
 			err = c.Remove(body)
-		case kind == copyEnd:
+		case kind == sectionEnd:
 			at, rest, err := readEnd(body)
 			if err != nil {
 				return err
 			}
-			return s.install(ctx, c, at, rest)
+			return p.install(ctx, c, at, rest)
 		default:
 			err = errSection
 		}
@@ -427,12 +427,12 @@ func (s *Stream) takeCopy(ctx context.Context, r io.Reader) error {
 }
 
 // install replaces the replica's data by a copy. In the meantime, the replica takes no part in the log.
-func (s *Stream) install(ctx context.Context, c *replica.Copy, at journal.Position, rest []byte) error {
+func (p *Partition) install(ctx context.Context, c *replica.Copy, at journal.Position, rest []byte) error {
 	var l *consensus.Log
 	than := at
-	err := s.inLoop(func() error {
-		l, _ = s.replica.Log.(*consensus.Log)
-		if s.replica.State() == replica.Offline { // its files are damaged, even if its log is complete
+	err := p.inLoop(func() error {
+		l, _ = p.replica.Log.(*consensus.Log)
+		if p.replica.State() == replica.Offline { // its files are damaged, even if its log is complete
 			than = journal.Position{Index: math.MaxUint64, Term: math.MaxUint64}
 		}
 		return nil
@@ -445,35 +445,35 @@ func (s *Stream) install(ctx context.Context, c *replica.Copy, at journal.Positi
 			return err
 		}
 	}
-	err = s.inLoop(c.Hold)
+	err = p.inLoop(c.Hold)
 	if err == nil {
 		err = c.Install(at, rest)
 	}
 	if err != nil {
 		err = errors.Join(err, c.Discard()) // before the folder is opened
 	}
-	if err = errors.Join(err, s.inLoop(s.reopen)); err == nil {
+	if err = errors.Join(err, p.inLoop(p.reopen)); err == nil {
 		what := "was copied from another server: here it was damaged, or lacked more than the journals keep"
 		if c.Partial() {
 			what = "was completed from another server: it lacked more than the journals keep"
 		}
-		s.engine.log.Info(fmt.Sprintf("Stream %q of account %q %s", s.name, s.tenant.account.Name, what))
+		p.engine.log.Info(fmt.Sprintf("Stream %q of account %q %s", p.name, p.tenant.account.Name, what))
 	}
 	return err
 }
 
 // reopen makes the replica continue from what is on the disk, as after a restart.
-func (s *Stream) reopen() error {
-	s.inbox.mu.Lock()
-	s.work.commits, s.inbox.commits = nil, nil // the log sends them again, or the copy contains them
-	s.inbox.mu.Unlock()
-	if err := s.replica.Reopen(); err != nil {
-		s.engine.log.Error(fmt.Sprintf("Stream %q of account %q is offline: %v", s.name, s.tenant.account.Name, err))
+func (p *Partition) reopen() error {
+	p.inbox.mu.Lock()
+	p.work.commits, p.inbox.commits = nil, nil // the log sends them again, or the copy contains them
+	p.inbox.mu.Unlock()
+	if err := p.replica.Reopen(); err != nil {
+		p.engine.log.Error(fmt.Sprintf("Stream %q of account %q is offline: %v", p.name, p.tenant.account.Name, err))
 		return err
 	}
-	s.ended, s.answered = nil, 0
-	s.fault.Store(nil)
-	s.measure()
-	s.worked = s.now()
+	p.ended, p.answered = nil, 0
+	p.fault.Store(nil)
+	p.updateUsage()
+	p.lastWork = p.now()
 	return nil
 }

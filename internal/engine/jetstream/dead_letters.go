@@ -58,9 +58,9 @@ func (r *request) allowsDeadLetter(c *jsapi.StreamConfig) bool {
 	return true
 }
 
-// bury publishes a message that no client has processed as a dead letter. The answer confirms that it is stored.
-func (l *leader) bury(c *Consumer, seq, deliveries uint64, reason string) {
-	s := l.stream
+// publishDeadLetter publishes a message that no client has processed as a dead letter. The answer confirms that it is stored.
+func (l *leader) publishDeadLetter(c *Consumer, seq, deliveries uint64, reason string) {
+	p := l.stream
 	config := l.replica.Machine.Config()
 	m, ok, err := l.replica.Store.Load(seq)
 	if err != nil {
@@ -69,9 +69,9 @@ func (l *leader) bury(c *Consumer, seq, deliveries uint64, reason string) {
 	if !ok {
 		return // it has left the stream
 	}
-	if l.letters == nil {
-		l.inbox = jsapi.DeadLetterInbox + newID() + "."
-		l.letters = s.tenant.client.Subscribe(l.inbox+"*.*", "", func(m *local.Msg) { s.buried(m) })
+	if l.deadLetterSub == nil {
+		l.deadLetterInbox = jsapi.DeadLetterInbox + newID() + "."
+		l.deadLetterSub = p.tenant.client.Subscribe(l.deadLetterInbox+"*.*", "", func(m *local.Msg) { p.confirmDeadLetter(m) })
 	}
 	header := []byte("NATS/1.0\r\n")
 	field := func(name, value string) { header = fmt.Appendf(header, "%s: %s\r\n", name, value) }
@@ -88,54 +88,54 @@ func (l *leader) bury(c *Consumer, seq, deliveries uint64, reason string) {
 	field(jsapi.HdrDeadConsumer, c.Name)
 	field(jsapi.HdrDeadSequence, id)
 	field(jsapi.HdrDeadDeliveries, strconv.FormatUint(deliveries, 10))
-	s.tenant.client.Publish(c.Saved.Config.DeadLetter(config), l.inbox+id+"."+c.Name, append(header, "\r\n"...), m.Body)
+	p.tenant.client.Publish(c.Saved.Config.DeadLetter(config), l.deadLetterInbox+id+"."+c.Name, append(header, "\r\n"...), m.Body)
 }
 
-// buried handles the answer to a dead letter.
-func (s *Stream) buried(m *local.Msg) {
+// confirmDeadLetter handles the answer to a dead letter.
+func (p *Partition) confirmDeadLetter(m *local.Msg) {
 	var ack jsapi.PubAck
 	tokens := strings.Split(m.Subject, ".")
 	seq, err := strconv.ParseUint(tokens[len(tokens)-2], 10, 64)
 	if err != nil || json.Unmarshal(m.Payload, &ack) != nil || ack.Stream == "" {
 		return // it will be published again
 	}
-	s.Do(func() {
-		if s.leader == nil {
+	p.Do(func() {
+		if p.leader == nil {
 			return
 		}
-		if c := s.leader.consumer(tokens[len(tokens)-1]); c != nil && c.dispatch != nil {
+		if c := p.leader.consumer(tokens[len(tokens)-1]); c != nil && c.dispatch != nil {
 			c.dispatch.Buried(seq)
-			s.leader.tell(c)
+			p.leader.markChanged(c)
 			c.wake()
 		}
 	})
 }
 
-// buryExpired publishes a message that is about to expire, for each consumer that uses dead letters and has not
+// deadLetterExpired publishes a message that is about to expire, for each consumer that uses dead letters and has not
 // processed it. Many messages may expire at once, so the list of these consumers is only updated once a second.
-func (l *leader) buryExpired(seq uint64) {
-	if at := l.replica.Applied(); at != l.buriedAt { // reading the clock for each message would take as long as removing it
-		l.buriedAt = at
-		if now := l.stream.now(); now >= l.buriersUntil {
-			l.findBuriers(now)
+func (l *leader) deadLetterExpired(seq uint64) {
+	if at := l.replica.Applied(); at != l.deadLetterIndex { // reading the clock for each message would take as long as removing it
+		l.deadLetterIndex = at
+		if now := l.stream.now(); now >= l.deadLetterUntil {
+			l.findDeadLetterConsumers(now)
 		}
 	}
-	for _, c := range l.buriers {
+	for _, c := range l.deadLetterConsumers {
 		if c.dispatch == nil {
 			continue
 		}
 		if count, ok := c.dispatch.Unprocessed(l.replica.Store, seq); ok {
-			l.bury(c, seq, count, jsapi.DeadExpired)
+			l.publishDeadLetter(c, seq, count, jsapi.DeadExpired)
 		}
 	}
 }
 
-// findBuriers looks for the consumers that want dead letters.
-func (l *leader) findBuriers(now int64) {
-	l.buriers, l.buriersUntil = l.buriers[:0], now+int64(time.Second)
+// findDeadLetterConsumers looks for the consumers that want dead letters.
+func (l *leader) findDeadLetterConsumers(now int64) {
+	l.deadLetterConsumers, l.deadLetterUntil = l.deadLetterConsumers[:0], now+int64(time.Second)
 	for _, c := range l.consumers() {
 		if c.Saved.Config.DeadLetter(l.replica.Machine.Config()) != "" {
-			l.buriers = append(l.buriers, c)
+			l.deadLetterConsumers = append(l.deadLetterConsumers, c)
 		}
 	}
 }

@@ -21,7 +21,7 @@ const reportAfter = int64(100 * time.Millisecond)
 // deliver runs the consumers that have something to do.
 func (l *leader) deliver(now int64) {
 	for {
-		c, ok := l.agenda.take(now)
+		c, ok := l.timers.PopDue(now)
 		if !ok {
 			break
 		}
@@ -40,18 +40,18 @@ func (l *leader) deliver(now int64) {
 			c.wake()
 			next = 0
 		}
-		l.agenda.set(c, next)
-		l.tell(c)
+		l.timers.Set(c, next)
+		l.markChanged(c)
 	}
 	clear(ready)
 	l.spare = ready
 }
 
-// tell includes a consumer in the next report.
-func (l *leader) tell(c *Consumer) {
-	if !c.changed && !c.passes() {
+// markChanged includes a consumer in the next report.
+func (l *leader) markChanged(c *Consumer) {
+	if !c.changed && !c.isTransient() {
 		c.changed = true
-		l.telling = append(l.telling, c)
+		l.toReport = append(l.toReport, c)
 	}
 }
 
@@ -64,7 +64,7 @@ func (l *leader) report(now int64) {
 		}
 		return
 	}
-	if l.reporting > 0 || len(l.telling) == 0 && len(l.confirms) == 0 {
+	if l.reporting > 0 || len(l.toReport) == 0 && len(l.confirms) == 0 {
 		return
 	}
 	if len(l.confirms) == 0 && l.replica.Machine.Config().Retention == jsapi.RetainLimits {
@@ -86,7 +86,7 @@ func (l *leader) reportNow(now int64) {
 	}
 	l.reportAt = 0
 	command := replica.ConsumerCommand(now)
-	for _, c := range l.telling {
+	for _, c := range l.toReport {
 		c.changed = false
 		if c.dispatch == nil {
 			continue
@@ -96,8 +96,8 @@ func (l *leader) reportNow(now int64) {
 			l.stream.scratch = body
 		}
 	}
-	clear(l.telling)
-	l.telling = l.telling[:0]
+	clear(l.toReport)
+	l.toReport = l.toReport[:0]
 	if len(command) == commandHead && l.reporting > 0 {
 		return // acknowledgements are confirmed once the pending report is durable
 	}
@@ -107,21 +107,21 @@ func (l *leader) reportNow(now int64) {
 		l.confirm(confirms)
 		return
 	}
-	l.proposeReport(now, flight{report: true, command: command, confirms: confirms})
+	l.proposeReport(now, proposal{report: true, command: command, confirms: confirms})
 }
 
 // proposeReport proposes a report to the log. If the log has no space, the report is kept, because nobody else has its
 // contents.
-func (l *leader) proposeReport(now int64, f flight) {
-	at, err := l.replica.Log.Propose(f.command, journal.Control)
+func (l *leader) proposeReport(now int64, pr proposal) {
+	at, err := l.replica.Log.Propose(pr.command, journal.Control)
 	if err != nil {
-		l.delayed, l.reportAt = f, now+reportAgain
+		l.delayed, l.reportAt = pr, now+reportAgain
 		return
 	}
-	l.delayed, l.reportAt = flight{}, 0
+	l.delayed, l.reportAt = proposal{}, 0
 	l.reporting++
-	f.at, f.command = at, nil
-	l.flights = append(l.flights, f)
+	pr.at, pr.command = at, nil
+	l.proposals = append(l.proposals, pr)
 }
 
 // confirm tells clients that their acknowledgements are durable.
@@ -133,36 +133,36 @@ func (l *leader) confirm(replies []byte) {
 	}
 }
 
-// read handles a client's message to a consumer.
-func (l *leader) read(now int64, m *letter) {
+// handleInput handles a client's message to a consumer.
+func (l *leader) handleInput(now int64, m *consumerInput) {
 	text := func(p span) []byte { return l.stream.work.text[p.from:p.to] }
 	c := m.consumer
 	if c.dispatch == nil {
-		if m.kind == pullLetter {
+		if m.kind == pullInput {
 			l.stream.status(text(m.reply), &consumer.Status{Text: consumer.ConsumerDeleted})
 		}
 		return
 	}
 	out := (*outlet)(c)
 	switch m.kind {
-	case pullLetter:
+	case pullInput:
 		if !jsapi.ServesLevel(wire.Field(text(m.header), jsapi.HdrRequiredAPILevel)) {
 			l.stream.status(text(m.reply), &consumer.Status{Text: jsapi.StatusRequiredLevel})
 			return
 		}
 		l.pull(now, c, text(m.reply), text(m.body))
-	case ackLetter:
+	case ackInput:
 		ack := jsapi.ParseAck(text(m.body))
 		c.dispatch.Ack(now, m.of, ack, out)
 		if reply := text(m.reply); ack.Kind == jsapi.AckNext {
 			if len(reply) > 0 {
 				l.pull(now, c, reply, ack.Rest)
 			}
-		} else if len(reply) > 0 && len(l.confirms) < lettersBytes { // without an answer, the client asks again
+		} else if len(reply) > 0 && len(l.confirms) < inputBytesMax { // without an answer, the client asks again
 			l.confirms = append(binary.AppendUvarint(l.confirms, uint64(len(reply))), reply...)
 		}
-		l.tell(c)
-	case flowLetter:
+		l.markChanged(c)
+	case flowInput:
 		header := text(m.header)
 		got := consumer.Mark{Consumer: sequence(wire.Field(header, jsapi.HdrLastConsumer)), Stream: sequence(wire.Field(header, jsapi.HdrLastStream))}
 		c.dispatch.Flow(now, jsapi.Unscoped(string(text(m.subject))), got, out)
@@ -208,15 +208,15 @@ func headersOnly(header []byte, size int) []byte {
 type outlet Consumer
 
 func (o *outlet) Deliver(to string, seq uint64, d jsapi.Delivery, pin string) bool {
-	s := o.stream
+	p := o.stream
 	target := unsafe.Slice(unsafe.StringData(to), len(to))
-	hit := s.pub.Lookup(target)
+	hit := p.pub.Lookup(target)
 	if hit.Empty() {
 		return false
 	}
-	msg, ok, err := s.replica.Store.Load(seq)
+	msg, ok, err := p.replica.Store.Load(seq)
 	if err != nil {
-		s.replica.Fence(err)
+		p.replica.Fence(err)
 	}
 	if !ok {
 		return true // it has left the stream
@@ -229,9 +229,9 @@ func (o *outlet) Deliver(to string, seq uint64, d jsapi.Delivery, pin string) bo
 		header = wire.SetField(nil, header, jsapi.HdrPinID, []byte(pin))
 	}
 	var m wire.Msg
-	s.tail = m.Compose(s.tail, msg.Subject, s.replies.Subject(o.prefix, &d), header, body)
+	p.tail = m.Compose(p.tail, msg.Subject, p.replies.Subject(o.prefix, &d), header, body)
 	m.Copied = true
-	return s.pub.PublishTo(target, &m, hit) > 0
+	return p.pub.PublishTo(target, &m, hit) > 0
 }
 
 func (o *outlet) Status(to string, st consumer.Status) {
@@ -240,9 +240,9 @@ func (o *outlet) Status(to string, st consumer.Status) {
 	o.stream.status([]byte(to), &st)
 }
 
-func (s *Stream) status(to []byte, st *consumer.Status) {
-	s.scratch = st.AppendTo(s.scratch[:0])
-	s.send(to, []byte(st.Reply), s.scratch, nil)
+func (p *Partition) status(to []byte, st *consumer.Status) {
+	p.scratch = st.AppendTo(p.scratch[:0])
+	p.send(to, []byte(st.Reply), p.scratch, nil)
 }
 
 func (o *outlet) Listens(to string) bool { return o.stream.tenant.listens(to) }
@@ -250,9 +250,9 @@ func (o *outlet) Listens(to string) bool { return o.stream.tenant.listens(to) }
 func (o *outlet) NewID() string { return newID() }
 
 // send publishes a message from the server.
-func (s *Stream) send(subject, reply, header, payload []byte) {
+func (p *Partition) send(subject, reply, header, payload []byte) {
 	var m wire.Msg
-	s.tail = m.Compose(s.tail, subject, reply, header, payload)
+	p.tail = m.Compose(p.tail, subject, reply, header, payload)
 	m.Copied = true
-	s.pub.Publish(&m, s.pub.Lookup(subject), false)
+	p.pub.Publish(&m, p.pub.Lookup(subject), false)
 }

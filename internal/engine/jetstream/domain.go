@@ -15,7 +15,7 @@ import (
 
 // named reports whether clients can reach the streams by their domain. A single server leaves that to the mappings of
 // accounts.
-func (e *Engine) named() bool { return e.shared != nil && e.o.Domain != "" }
+func (e *Engine) named() bool { return e.cluster != nil && e.o.Domain != "" }
 
 // prefixes are the prefixes of the API subjects that are served, instead of "$JS.API.".
 func (e *Engine) prefixes() (list []string) {
@@ -103,10 +103,10 @@ func (e *Engine) Beside(n *Neighbour) {
 	e.mu.RLock()
 	defer e.mu.RUnlock()
 	for _, t := range e.tenants {
-		t.unserve()
-		t.serve()
-		for _, s := range t.list() {
-			s.Do(s.readdress)
+		t.unsubscribeAPI()
+		t.subscribeAPI()
+		for _, p := range t.list() {
+			p.Do(p.readdress)
 		}
 	}
 }
@@ -118,8 +118,8 @@ func (e *Engine) neighbourPath() string { return filepath.Join(e.o.Dir, "neighbo
 // Neighbour is the argument of the last call of Beside, which may have been before a restart.
 func (e *Engine) Neighbour() *Neighbour { return e.neighbour.Load() }
 
-// recall reads what Beside has written.
-func (e *Engine) recall() error {
+// loadNeighbour reads what Beside has written.
+func (e *Engine) loadNeighbour() error {
 	var n *Neighbour
 	if err := readSealed(e.o.FS, e.neighbourPath(), neighbourMagic, &n); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -130,18 +130,18 @@ func (e *Engine) recall() error {
 
 // readdress updates the subjects at which a stream that this server leads receives messages of clients. It runs in the
 // loop.
-func (s *Stream) readdress() {
-	s.giving.set(s, false)
-	s.giveDirect()
-	l := s.leader
-	if l == nil || s.ended != nil || l.leaving {
+func (p *Partition) readdress() {
+	p.directGets.set(p, false)
+	p.updateDirectSubs()
+	l := p.leader
+	if l == nil || p.ended != nil || l.leaving {
 		return
 	}
-	s.subscribe(s.entry.Load().Config.Subjects)
-	l.recede()
-	l.reach()
+	p.subscribe(p.assignment.Load().Config.Subjects)
+	l.unsubscribeAPI()
+	l.subscribeAPI()
 	for _, c := range l.consumers() {
-		c.address()
+		c.setAckPrefix()
 	}
 }
 
@@ -150,13 +150,13 @@ func (e *Engine) Unused() bool {
 	e.mu.RLock()
 	here := len(e.byID)
 	e.mu.RUnlock()
-	m := e.meta()
-	if here > 0 || m == nil {
+	g := e.group()
+	if here > 0 || g == nil {
 		return here == 0
 	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	for _, of := range m.roster.Streams {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for _, of := range g.state.Streams {
 		if !of.Deleted {
 			return false
 		}

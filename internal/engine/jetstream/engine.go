@@ -65,11 +65,11 @@ type Options struct {
 	Files        int64  // how many files streams may have open before idle ones soon close theirs; 0: a quarter of the process's limit
 }
 
-// turn is a lock that may be held for a long time, while files are being opened.
-type turn chan struct{}
+// longLock is a lock that may be held for a long time, while files are being opened.
+type longLock chan struct{}
 
-func (t turn) Lock()   { t <- struct{}{} }
-func (t turn) Unlock() { <-t }
+func (t longLock) Lock()   { t <- struct{}{} }
+func (t longLock) Unlock() { <-t }
 
 // Limits may change while streams are open. 0 means no limit.
 type Limits struct {
@@ -83,22 +83,22 @@ type Limits struct {
 
 // Engine manages the streams of a server.
 type Engine struct {
-	o         Options
-	begun     begun
-	log       *slog.Logger
-	tasks     *task.Group
-	lock      disk.Lock
-	journal   *journal.Journal
-	found     []journal.Found // streams that had something in the journal, until Settle
-	files     *files
-	held      held
-	space     space
-	reclaimed atomic.Int64 // the time of the last one
-	catalog   *catalog
-	shared    *shared                   // nil if this server is not in a cluster
-	neighbour atomic.Pointer[Neighbour] // nil: no nats-server of the cluster has its own streams
-	clock     *clock
-	wheel     wheel
+	o           Options
+	openBatches openBatches
+	log         *slog.Logger
+	tasks       *task.Group
+	lock        disk.Lock
+	journal     *journal.Journal
+	found       []journal.Found // streams that had something in the journal, until Settle
+	files       *files
+	held        held
+	space       space
+	reclaimed   atomic.Int64 // the time of the last one
+	catalog     *Catalog
+	cluster     *cluster                  // nil if this server is not in a cluster
+	neighbour   atomic.Pointer[Neighbour] // nil: no nats-server of the cluster has its own streams
+	clock       *Clock
+	scheduler   Scheduler
 
 	limits  atomic.Pointer[Limits]
 	writers chan struct{} // has a place for each checkpoint that may be written at the same time
@@ -106,23 +106,23 @@ type Engine struct {
 	restoring atomic.Int64 // number of streams
 	takenOver atomic.Int64 // how many streams this server has taken over from other leaders
 
-	changing turn // held while accounts or the roster open and close streams; taken before mu
+	changing longLock // held while accounts or the roster open and close streams; taken before mu
 
 	mu      sync.RWMutex
 	tenants map[string]*tenant
-	byID    map[journal.ID]*Stream
+	byID    map[journal.ID]*Partition
 }
 
 // Open opens the folder and finds out which streams exist. Accounts get theirs when they are enabled.
 func Open(o Options) (*Engine, error) {
 	o.Requests = cmp.Or(o.Requests, 10_000)
 	o.FS = disk.Tolerant(o.FS, func(text string) { o.Log.Warn(text) })
-	e := &Engine{o: o, changing: make(turn, 1), log: o.Log, tasks: o.Tasks.Child("jetstream"), clock: newClock(), tenants: map[string]*tenant{}, byID: map[journal.ID]*Stream{}, writers: make(chan struct{}, writersMax)}
+	e := &Engine{o: o, changing: make(longLock, 1), log: o.Log, tasks: o.Tasks.Child("jetstream"), clock: newClock(), tenants: map[string]*tenant{}, byID: map[journal.ID]*Partition{}, writers: make(chan struct{}, writersMax)}
 	if e.clock.skew = o.Skew; o.Skew != nil {
-		e.clock.told += int64(o.Skew())
+		e.clock.last += int64(o.Skew())
 	}
 	e.limits.Store(&o.Limits)
-	e.wheel = wheel{clock: e.clock, tasks: e.tasks}
+	e.scheduler = Scheduler{clock: e.clock, tasks: e.tasks}
 	if err := o.FS.MakeDir(o.Dir); err != nil {
 		return nil, fmt.Errorf("cannot create their folder: %w; set store_dir (-sd) to a folder that the server can write to", err)
 	}
@@ -180,11 +180,11 @@ func (e *Engine) open() error {
 	}
 	if m := e.o.Members; m != nil {
 		if e.o.Domain != "" {
-			if err := e.recall(); err != nil {
+			if err := e.loadNeighbour(); err != nil {
 				return err
 			}
 		}
-		return e.share(m)
+		return e.joinCluster(m)
 	}
 	return nil
 }
@@ -194,7 +194,7 @@ func (e *Engine) SetLimits(l Limits) { e.limits.Store(&l) }
 
 // Close closes all streams. Everything that was acknowledged is already on disk.
 func (e *Engine) Close() error {
-	e.wheel.stop()
+	e.scheduler.Stop()
 	var errs []error
 	e.mu.Lock()
 	tenants := e.tenants
@@ -202,29 +202,29 @@ func (e *Engine) Close() error {
 	e.mu.Unlock()
 	for _, t := range tenants {
 		t.leave()
-		for _, s := range t.list() {
-			if !s.quiet() {
-				s.ask(func() { s.leader.shutdown() }, func(*jsapi.Error) {})
+		for _, p := range t.list() {
+			if !p.isIdle() {
+				p.ask(func() { p.leader.shutdown() }, func(*jsapi.Error) {})
 			}
 		}
 	}
-	if e.shared != nil && e.catalog != nil {
+	if e.cluster != nil && e.catalog != nil {
 		e.handOver(tenants)
 	}
 	if e.journal != nil {
 		errs = append(errs, e.journal.Close())
 	}
 	for _, t := range tenants {
-		for _, s := range t.list() {
-			s.end()
+		for _, p := range t.list() {
+			p.stopWaiting()
 		}
 	}
 	e.tasks.Close()
 	for _, t := range tenants {
 		t.client.Close()
-		for _, s := range t.list() {
-			s.seal()
-			errs = append(errs, s.replica.Stop())
+		for _, p := range t.list() {
+			p.seal()
+			errs = append(errs, p.replica.Stop())
 		}
 	}
 	if e.lock != nil {
@@ -255,17 +255,17 @@ func (e *Engine) Enable(acc *account.Account, limits *jsapi.AccountLimits) error
 		old.close()
 	}
 	if limits == nil {
-		e.warnOfUnused(acc.Name, len(e.catalog.of(acc.Name)), withoutJetStream(acc))
-		t.serve()
+		e.warnOfUnused(acc.Name, len(e.catalog.List(acc.Name)), withoutJetStream(acc))
+		t.subscribeAPI()
 		return nil
 	}
 	var late []<-chan struct{}
-	for _, s := range t.loadAll(e.catalog.of(acc.Name)) {
-		late = append(late, s.begin())
-		t.add(s)
+	for _, p := range t.loadAll(e.catalog.List(acc.Name)) {
+		late = append(late, p.start())
+		t.add(p)
 	}
 	e.await(late)
-	t.serve()
+	t.subscribeAPI()
 	t.restartSources("")
 	return nil
 }
@@ -289,7 +289,7 @@ func (e *Engine) CloseRemoved() error {
 }
 
 // Accounts are those with streams on this server, whether enabled or not.
-func (e *Engine) Accounts() []string { return slices.Collect(maps.Keys(e.catalog.accounts())) }
+func (e *Engine) Accounts() []string { return slices.Collect(maps.Keys(e.catalog.Accounts())) }
 
 // Others is how many other servers that keep streams are connected.
 func (e *Engine) Others() int {
@@ -309,27 +309,27 @@ func (e *Engine) await(all []<-chan struct{}) {
 	}
 }
 
-func (t *tenant) newStream(e *entry) *Stream {
-	s := &Stream{engine: t.engine, tenant: t, id: e.ID, name: e.Config.Name}
-	s.entry.Store(e)
-	s.drained.L, s.again.L = &s.inbox.mu, &s.inbox.mu
-	s.pub = broker.New(t.account, rand.Uint64())
-	s.setPrefix()
-	return s
+func (t *tenant) newStream(a *Assignment) *Partition {
+	p := &Partition{engine: t.engine, tenant: t, id: a.ID, name: a.Config.Name}
+	p.assignment.Store(a)
+	p.drained.L, p.woken.L = &p.inbox.mu, &p.inbox.mu
+	p.pub = broker.New(t.account, rand.Uint64())
+	p.setPrefix()
+	return p
 }
 
 // loadAll opens streams in parallel: one for each processor, and one more, since some are waiting for the disk. A
 // stream that cannot be opened refuses everything except its deletion.
-func (t *tenant) loadAll(entries []*entry) []*Stream {
-	streams := make([]*Stream, len(entries))
+func (t *tenant) loadAll(entries []*Assignment) []*Partition {
+	streams := make([]*Partition, len(entries))
 	var next atomic.Int64
 	some := func(context.Context) {
 		for i := int(next.Add(1)) - 1; i < len(entries); i = int(next.Add(1)) - 1 {
-			s, err := t.load(entries[i])
-			if streams[i] = s; err == nil {
-				s.putDown()
+			p, err := t.load(entries[i])
+			if streams[i] = p; err == nil {
+				p.releaseFiles()
 			} else { // the other streams can be used
-				t.engine.log.Error(fmt.Sprintf("Stream %q of account %q is offline: %v", s.name, t.account.Name, err))
+				t.engine.log.Error(fmt.Sprintf("Stream %q of account %q is offline: %v", p.name, t.account.Name, err))
 			}
 		}
 	}
@@ -343,87 +343,87 @@ func (t *tenant) loadAll(entries []*entry) []*Stream {
 }
 
 // load opens a stream and applies its log to the end. After an error, the stream is offline.
-func (t *tenant) load(e *entry) (*Stream, error) { return t.loadRestored(e, nil) }
+func (t *tenant) load(a *Assignment) (*Partition, error) { return t.loadRestored(a, nil) }
 
 // loadRestored is load for a stream that has just been restored. A stream in memory has no files to load.
-func (t *tenant) loadRestored(e *entry, from *replica.Restoration) (*Stream, error) {
-	s := t.newStream(e)
-	unsettled, err := s.open(e, from)
+func (t *tenant) loadRestored(a *Assignment, from *replica.Restoration) (*Partition, error) {
+	p := t.newStream(a)
+	unsettled, err := p.open(a, from)
 	switch {
-	case err != nil || unsettled == 0 || s.replicated(): // otherwise the leader does it
+	case err != nil || unsettled == 0 || p.Replicated(): // otherwise the leader does it
 	case unsettled == journal.Control:
-		if err = s.configure(e.Config, unsettled); err != nil {
-			s.ask(func() { s.replica.Fence(err) }, func(*jsapi.Error) {})
+		if err = p.configure(a.Config, unsettled); err != nil {
+			p.ask(func() { p.replica.Fence(err) }, func(*jsapi.Error) {})
 		}
 	default:
-		_ = s.configure(e.Config, unsettled) // the next start tries again
+		_ = p.configure(a.Config, unsettled) // the next start tries again
 	}
-	return s, err
+	return p, err
 }
 
 // replicaOptions are the options for the replica of a stream on this server.
-func (e *Engine) replicaOptions(of *entry) replica.Options {
+func (e *Engine) replicaOptions(of *Assignment) replica.Options {
 	return replica.Options{
 		ID: of.ID, Name: of.Config.Name, Config: of.Config, FS: e.files, Dir: e.messagesDir(of.ID), SegmentBytes: e.o.SegmentBytes,
 		Journal: e.journal, SyncInterval: e.o.SyncInterval > 0, Tasks: e.tasks, Writers: e.writers, Log: e.log,
 	}
 }
 
-// unfinished is the work that begin has to do once a stream is open.
-type unfinished struct {
+// startupWork is the work that begin has to do once a stream is open.
+type startupWork struct {
 	removals bool // messages expired while the stream was closed, or consumers that needed them have ended
 	erasures bool // that a crash has interrupted
 	orphans  bool // clients may be subscribed to consumers that have ended
 }
 
 // open opens the replica. If unsettled is not 0, the log needs another command with the settings, of that kind.
-func (s *Stream) open(e *entry, from *replica.Restoration) (unsettled journal.Kind, err error) {
-	s.inbox.active = true // the loop must not run before the replica is open
-	defer s.standBack()
+func (p *Partition) open(a *Assignment, from *replica.Restoration) (unsettled journal.Kind, err error) {
+	p.inbox.active = true // the loop must not run before the replica is open
+	defer p.returnLoop()
 	var join func(journal.Position, consensus.Members, replica.Owner) (replica.Log, error)
-	if s.replicated() {
-		join = s.join
+	if p.Replicated() {
+		join = p.join
 	}
-	options := s.engine.replicaOptions(e)
+	options := p.engine.replicaOptions(a)
 	options.Join, options.Restored = join, from
-	s.replica, err = replica.Open(options, s)
+	p.replica, err = replica.Open(options, p)
 	if err != nil {
 		return 0, err
 	}
-	machine := s.replica.Machine
-	if !bytes.Equal(marshal(machine.Config()), marshal(e.Config)) { // it is new, or a crash has interrupted an update
+	machine := p.replica.Machine
+	if !bytes.Equal(marshal(machine.Config()), marshal(a.Config)) { // it is new, or a crash has interrupted an update
 		unsettled = journal.Control
 	} else if machine.Outdated() {
 		unsettled = journal.Passing
 	}
-	s.measure()
-	s.worked = s.now()
+	p.updateUsage()
+	p.lastWork = p.now()
 	due, ok := machine.Due()
-	s.toDo = unfinished{removals: ok && due <= s.worked, erasures: s.replica.Erasing()}
-	if term := s.inbox.elected(); term != nil {
-		s.obey(*term)
-		if l := s.leader; l != nil {
-			s.toDo.removals = s.toDo.removals || len(l.flights) > 0
-			s.toDo.orphans = len(l.alone) > 0
+	p.startup = startupWork{removals: ok && due <= p.lastWork, erasures: p.replica.Erasing()}
+	if term := p.inbox.takeTerm(); term != nil {
+		p.setTerm(*term)
+		if l := p.leader; l != nil {
+			p.startup.removals = p.startup.removals || len(l.proposals) > 0
+			p.startup.orphans = len(l.orphanSubjects) > 0
 		}
 	}
 	return unsettled, nil
 }
 
-// messagesFolder contains a folder for each stream.
-const messagesFolder = "messages"
+// messagesDirName contains a folder for each stream.
+const messagesDirName = "messages"
 
 func (e *Engine) messagesDir(id journal.ID) string {
-	return filepath.Join(e.o.Dir, messagesFolder, fmt.Sprintf("%016x", uint64(id)))
+	return filepath.Join(e.o.Dir, messagesDirName, fmt.Sprintf("%016x", uint64(id)))
 }
 
 // configure changes the settings of the stream, and returns when they are in force.
-func (s *Stream) configure(config *jsapi.StreamConfig, kind journal.Kind) error {
+func (p *Partition) configure(config *jsapi.StreamConfig, kind journal.Kind) error {
 	done := make(chan error, 1)
-	s.ask(func() {
-		next := *s.entry.Load()
+	p.ask(func() {
+		next := *p.assignment.Load()
 		next.Config = config
-		err := s.leader.configure(kind, func() *entry { return &next }, func(r stream.Result) {
+		err := p.leader.configure(kind, func() *Assignment { return &next }, func(r stream.Result) {
 			if r.Err != nil {
 				done <- r.Err
 				return
@@ -437,20 +437,20 @@ func (s *Stream) configure(config *jsapi.StreamConfig, kind journal.Kind) error 
 	select {
 	case err := <-done:
 		return err
-	case <-s.engine.tasks.Context().Done():
+	case <-p.engine.tasks.Context().Done():
 		return errStopping
 	}
 }
 
-// begin does what is due when a stream has been opened. Once the result is closed, all messages that expired while the
+// start does what is due when a stream has been opened. Once the result is closed, all messages that expired while the
 // stream was closed have been removed.
-func (s *Stream) begin() <-chan struct{} {
+func (p *Partition) start() <-chan struct{} {
 	done := make(chan struct{})
 	end := func() { close(done) }
-	if s.toDo.removals {
-		s.enqueue(nil, op{
+	if p.startup.removals {
+		p.enqueue(nil, op{
 			run: func() {
-				if s.leader.propose(stream.Begin(nil, stream.KindNow, s.now()), func(stream.Result) { end() }) != nil {
+				if p.leader.propose(stream.Begin(nil, stream.KindNow, p.now()), func(stream.Result) { end() }) != nil {
 					end()
 				}
 			},
@@ -459,11 +459,11 @@ func (s *Stream) begin() <-chan struct{} {
 	} else {
 		end()
 	}
-	if s.toDo.erasures {
-		s.enqueue(nil, op{run: s.replica.EraseOn, refuse: func(*jsapi.Error) {}})
+	if p.startup.erasures {
+		p.enqueue(nil, op{run: p.replica.EraseOn, refuse: func(*jsapi.Error) {}})
 	}
-	if s.toDo.orphans {
-		s.enqueue(nil, op{run: func() { s.leader.awaitOrphans() }, refuse: func(*jsapi.Error) {}})
+	if p.startup.orphans {
+		p.enqueue(nil, op{run: func() { p.leader.awaitOrphans() }, refuse: func(*jsapi.Error) {}})
 	}
 	return done
 }

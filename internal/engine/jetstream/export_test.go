@@ -9,13 +9,13 @@ func (e *Engine) Changing(account, stream string) bool {
 	if t == nil {
 		return false
 	}
-	s := t.stream([]byte(stream))
-	if s == nil {
+	p := t.partition([]byte(stream))
+	if p == nil {
 		return false
 	}
-	log := s.log.Load()
+	log := p.log.Load()
 	return log != nil && len(log.Status().Members.Outgoing) > 0
 }
 
 // SaveRoster writes the roster to its file, as when the journal needs the space.
-func (e *Engine) SaveRoster() error { return e.meta().save() }
+func (e *Engine) SaveRoster() error { return e.group().Save() }

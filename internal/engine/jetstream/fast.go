@@ -21,7 +21,7 @@ const (
 
 // fastMember is a message of a fast batch in a command.
 type fastMember struct {
-	wanted
+	replyRef
 	of     *stream.FastBatch
 	number uint64
 }
@@ -33,20 +33,20 @@ type fastRun struct {
 	risk   bool // the log may refuse any message
 }
 
-func (s *Stream) lookUp(r *fastRun) {
-	e, config := s.engine, s.entry.Load().Config
+func (p *Partition) loadFastLimits(r *fastRun) {
+	e, config := p.engine, p.assignment.Load().Config
 	b := &e.limits.Load().Batching
-	r.now, r.limits = s.now(), stream.FastLimits{Open: cmp.Or(max(0, b.Open), fastOpen), Held: fastHeld}
-	if e.begun.fast.Load() >= int64(cmp.Or(max(0, b.Total), fastTotal)) {
+	r.now, r.limits = p.now(), stream.FastLimits{Open: cmp.Or(max(0, b.Open), fastOpen), Held: fastHeld}
+	if e.openBatches.fast.Load() >= int64(cmp.Or(max(0, b.Total), fastTotal)) {
 		r.limits.Open = 0
 	}
-	_, near := s.share()
+	_, near := p.allowance()
 	r.risk = near || config.Discard == jsapi.DiscardNew || config.AllowMsgCounter
 }
 
 // fastMessage handles a message whose reply subject belongs to a fast batch. The caller holds the inbox's lock.
-func (s *Stream) fastMessage(r *fastRun, w *batch, subject []byte, m *wire.Msg) {
-	config := s.entry.Load().Config
+func (p *Partition) fastMessage(r *fastRun, w *batch, subject []byte, m *wire.Msg) {
+	config := p.assignment.Load().Config
 	member, ok := jsapi.ReadFastMember(m.Reply)
 	var why *jsapi.Error
 	switch {
@@ -60,18 +60,18 @@ func (s *Stream) fastMessage(r *fastRun, w *batch, subject []byte, m *wire.Msg) 
 		why = jsapi.ErrBatchPublishInvalidPattern
 	}
 	if why != nil {
-		s.inbox.answerFast(m.Reply, &stream.FastStep{Refused: why})
+		p.inbox.answerFast(m.Reply, &stream.FastStep{Refused: why})
 		return
 	}
-	s.addFast(r, w, stream.FastHeld{Subject: subject, Reply: m.Reply, Header: stored(m.Body[:m.Header]), Body: m.Body[m.Header:], Member: member})
+	p.addFast(r, w, stream.FastHeld{Subject: subject, Reply: m.Reply, Header: stored(m.Body[:m.Header]), Body: m.Body[m.Header:], Member: member})
 }
 
 // addFast adds a message to the next command, unless it has to wait. The caller holds the inbox's lock.
-func (s *Stream) addFast(r *fastRun, w *batch, h stream.FastHeld) {
+func (p *Partition) addFast(r *fastRun, w *batch, h stream.FastHeld) {
 	if r.now == 0 {
-		s.lookUp(r)
+		p.loadFastLimits(r)
 	}
-	in, e := &s.inbox, s.engine
+	in, e := &p.inbox, p.engine
 	before := in.fast.Len()
 	step := in.fast.Add(r.now, r.limits, &h.Member, r.risk || len(h.Header) > 0 && mayRefuse(h.Header))
 	e.countFast(in.fast.Len() - before)
@@ -90,7 +90,7 @@ func (s *Stream) addFast(r *fastRun, w *batch, h stream.FastHeld) {
 	size := len(w.command)
 	w.command = stream.AddMessage(w.command, h.Subject, h.Header, h.Body)
 	in.held += int64(len(w.command) - size)
-	w.fast = append(w.fast, fastMember{w.want(w.n, h.Reply), step.Store, h.Member.Seq})
+	w.fast = append(w.fast, fastMember{w.addReply(w.n, h.Reply), step.Store, h.Member.Seq})
 	w.n++
 }
 
@@ -111,13 +111,13 @@ func mayRefuse(header []byte) bool {
 // countFast records that n fast batches have begun or, if it is negative, ended.
 func (e *Engine) countFast(n int) {
 	if n != 0 {
-		e.begun.fast.Add(int64(n))
+		e.openBatches.fast.Add(int64(n))
 	}
 }
 
 // answerFast leaves the answers to a message of a fast batch to the loop.
 func (in *inbox) answerFast(reply []byte, step *stream.FastStep) {
-	if len(in.text) > lettersBytes || step.Refused == nil && step.Done == nil && len(step.Answers) == 0 {
+	if len(in.text) > inputBytesMax || step.Refused == nil && step.Done == nil && len(step.Answers) == 0 {
 		return
 	}
 	to := in.put(reply)
@@ -134,11 +134,11 @@ func (in *inbox) answerFast(reply []byte, step *stream.FastStep) {
 
 // appliedFast records the results of the messages of fast batches in a command, and releases those that were waiting
 // for it. why is nil if the command is in the log.
-func (s *Stream) appliedFast(b *batch, out *stream.Outcome, why *jsapi.Error) {
+func (p *Partition) appliedFast(b *batch, out *stream.Outcome, why *jsapi.Error) {
 	if len(b.fast) == 0 {
 		return
 	}
-	in := &s.inbox
+	in := &p.inbox
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	run := fastRun{}
@@ -153,31 +153,31 @@ func (s *Stream) appliedFast(b *batch, out *stream.Outcome, why *jsapi.Error) {
 		}
 		open := in.fast.Len()
 		step := in.fast.Applied(m.of, m.number, seq, refused)
-		s.engine.countFast(in.fast.Len() - open)
+		p.engine.countFast(in.fast.Len() - open)
 		if refused != nil && step.Refused == nil && len(step.Answers) > 0 { // otherwise refuse counts it
-			s.refused.Add(1)
+			p.refused.Add(1)
 		}
-		in.answerFast(b.reply(m.wanted), &step)
+		in.answerFast(b.reply(m.replyRef), &step)
 		for {
 			h, ok := in.fast.Next(m.of)
 			if !ok {
 				break
 			}
-			s.addFast(&run, in.gather(), h)
+			p.addFast(&run, in.currentBatch(), h)
 		}
 	}
 }
 
 // endFast sends the last acknowledgement of a batch.
-func (s *Stream) endFast(reply []byte, b *stream.FastBatch) {
+func (p *Partition) endFast(reply []byte, b *stream.FastBatch) {
 	seq, count := b.Final()
-	s.sendBatchAck(reply, b.ID, seq, count)
+	p.sendBatchAck(reply, b.ID, seq, count)
 }
 
 // sendBatchAck acknowledges a batch as a whole.
-func (s *Stream) sendBatchAck(reply []byte, id string, seq, count uint64) {
-	t := strconv.AppendUint(append(s.scratch[:0], s.prefix...), seq, 10)
+func (p *Partition) sendBatchAck(reply []byte, id string, seq, count uint64) {
+	t := strconv.AppendUint(append(p.scratch[:0], p.prefix...), seq, 10)
 	t = jsapi.AppendString(append(t, `,"batch":`...), id)
-	s.scratch = append(strconv.AppendUint(append(t, `,"count":`...), count, 10), '}')
-	s.send(reply, nil, nil, s.scratch)
+	p.scratch = append(strconv.AppendUint(append(t, `,"count":`...), count, 10), '}')
+	p.send(reply, nil, nil, p.scratch)
 }

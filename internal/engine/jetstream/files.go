@@ -50,21 +50,21 @@ func (f countedFile) Close() error {
 
 func (f *files) scarce() bool { return f.open.Load() > f.most }
 
-// restAfter is after how much idle time a stream writes a checkpoint and closes its files.
-func (e *Engine) restAfter() int64 {
+// idleAfter is after how much idle time a stream writes a checkpoint and closes its files.
+func (e *Engine) idleAfter() int64 {
 	if e.files.scarce() {
 		return int64(time.Second)
 	}
 	return int64(time.Minute)
 }
 
-// putDown closes the files of a stream that was just opened, if the others have too many open.
-func (s *Stream) putDown() {
-	if s.engine.files.scarce() && s.replica.Durable() {
-		s.ask(func() {
-			s.worked = 0
-			s.replica.Checkpoint()
-			s.replica.AwaitCheckpoint()
+// releaseFiles closes the files of a stream that was just opened, if the others have too many open.
+func (p *Partition) releaseFiles() {
+	if p.engine.files.scarce() && p.replica.Durable() {
+		p.ask(func() {
+			p.lastWork = 0
+			p.replica.Checkpoint()
+			p.replica.AwaitCheckpoint()
 		}, func(*jsapi.Error) {})
 	}
 }

@@ -22,7 +22,7 @@ type Peer struct {
 	Cluster string
 	Tags    []string
 	Meta    journal.ID // the group that it belongs to, 0 if none yet
-	Level   int        // the newest kind of orders that it understands, see ordersLevel
+	Version int        // the newest kind of orders that it understands, see Version
 	Streams int        // how many streams it has
 	Leaving bool       // it is about to end, and no longer leads anything
 
@@ -38,14 +38,14 @@ type promise struct {
 
 // Time limits for beginning a group.
 const (
-	lookAround = 200 * time.Millisecond
+	pollEvery = 200 * time.Millisecond
 	// The time that the others have to agree doubles with each attempt, because it takes them a round trip and two syncs.
-	foundingFirst = 3 * time.Second
-	foundingLast  = 24 * time.Second
+	bootstrapWaitMin = 3 * time.Second
+	bootstrapWaitMax = 24 * time.Second
 )
 
-// proposal is a message between servers before there is a group.
-type proposal struct {
+// bootstrapMsg is a message between servers before there is a group.
+type bootstrapMsg struct {
 	From  consensus.Node `json:"from"`
 	Group journal.ID     `json:"group"`
 	Step  step           `json:"step,omitempty"`
@@ -54,17 +54,17 @@ type proposal struct {
 type step uint8
 
 const (
-	asks       step = iota // a server to begin the group together
-	agrees                 // to that
-	doubts                 // asks whether the group will still begin
-	hasGivenUp             // the group will not begin
+	stepAsk   step = iota // a server to begin the group together
+	stepAgree             // to that
+	stepQuery             // asks whether the group will still begin
+	stepAbort             // the group will not begin
 )
 
 // invitation tells a server to which group it belongs from now on.
 type invitation struct {
-	From     consensus.Node   `json:"from"`
-	Group    journal.ID       `json:"group"`
-	Founders []consensus.Node `json:"founders"`
+	From          consensus.Node   `json:"from"`
+	Group         journal.ID       `json:"group"`
+	InitialVoters []consensus.Node `json:"founders"`
 	// Instead is the group that the server belongs to now, which has become part of the new one.
 	Instead journal.ID `json:"instead,omitempty"`
 	// Leaderless: it is meant for a server whose group has no leader, because most of that group was lost.
@@ -84,9 +84,9 @@ func (e *Engine) Self() Peer {
 
 // identity is Self without the free space, because that requires checking each stream.
 func (e *Engine) identity() Peer {
-	p := Peer{Node: e.shared.self, Name: e.o.Server, Tags: e.o.Members.Tags, Level: ordersLevel}
-	if m := e.meta(); m != nil {
-		p.Meta = m.id
+	p := Peer{Node: e.cluster.self, Name: e.o.Server, Tags: e.o.Members.Tags, Version: Version}
+	if g := e.group(); g != nil {
+		p.Meta = g.id
 	}
 	if name := e.o.Members.Cluster; name != nil {
 		p.Cluster = name()
@@ -104,12 +104,12 @@ func (e *Engine) present() []Peer {
 	return list
 }
 
-// gather makes this server belong to a meta group: one that it is invited to, or one that it begins with others of its
+// bootstrap makes this server belong to a meta group: one that it is invited to, or one that it begins with others of its
 // cluster. The server with the smallest number begins it, once most of the servers in the configuration are up.
-func (e *Engine) gather(ctx context.Context) {
+func (e *Engine) bootstrap(ctx context.Context) {
 	alone := 0 // how often this server has waited for others, although there were enough
-	patience := foundingFirst
-	for look := time.NewTicker(lookAround); e.meta() == nil; {
+	patience := bootstrapWaitMin
+	for look := time.NewTicker(pollEvery); e.group() == nil; {
 		select {
 		case <-ctx.Done():
 			look.Stop()
@@ -118,27 +118,27 @@ func (e *Engine) gather(ctx context.Context) {
 		}
 		expect, all, cluster := e.o.Members.Expect(), e.present(), e.identity().Cluster
 		there := slices.DeleteFunc(slices.Clone(all), func(p Peer) bool { return p.Cluster != cluster })
-		if to := e.shared.awaited(); to != 0 && !slices.ContainsFunc(there, func(p Peer) bool { return p.Node == to }) {
+		if to := e.cluster.awaited(); to != 0 && !slices.ContainsFunc(there, func(p Peer) bool { return p.Node == to }) {
 			e.warnOnce(to, fmt.Sprintf("Streams wait for server %x, which was about to begin to keep them with this one and is gone. If it never comes back, stop this server and remove %s", uint64(to), e.identityPath()))
 		}
 		switch {
 		case slices.ContainsFunc(all, func(p Peer) bool { return p.Meta != 0 }): // the group's leader will invite this server
-		case len(there) <= expect/2 || there[0].Node != e.shared.self:
+		case len(there) <= expect/2 || there[0].Node != e.cluster.self:
 			alone = 0
-		case len(there) < expect && alone < 10, e.meets(all) && alone < 20: // others may be about to start
+		case len(there) < expect && alone < 10, e.expectsInvitation(all) && alone < 20: // others may be about to start
 			alone++
 		default:
-			if err := e.begin(ctx, there, patience); err != nil && !errors.Is(err, journal.ErrClosed) { // otherwise the server is shutting down
+			if err := e.startGroup(ctx, there, patience); err != nil && !errors.Is(err, journal.ErrClosed) { // otherwise the server is shutting down
 				e.log.Error(fmt.Sprintf("Could not start sharing streams with the other servers; will try again: %v", err))
 			}
-			patience = min(2*patience, foundingLast)
+			patience = min(2*patience, bootstrapWaitMax)
 		}
 	}
 }
 
-// meets reports whether another cluster will probably invite this server: one that it is not connected to yet, or the
+// expectsInvitation reports whether another cluster will probably invite this server: one that it is not connected to yet, or the
 // first one by name if all begin at the same time.
-func (e *Engine) meets(all []Peer) bool {
+func (e *Engine) expectsInvitation(all []Peer) bool {
 	own, clusters := e.identity().Cluster, map[string]bool{}
 	for _, p := range all {
 		if clusters[p.Cluster] = true; p.Cluster < own {
@@ -148,24 +148,24 @@ func (e *Engine) meets(all []Peer) bool {
 	return e.o.Members.Clusters != nil && len(clusters) < e.o.Members.Clusters()
 }
 
-// begin starts a meta group with the servers that are up, if all of them agree in time.
-func (e *Engine) begin(ctx context.Context, there []Peer, patience time.Duration) error {
-	s, group := e.shared, journal.ID(drawNode())
+// startGroup starts a meta group with the servers that are up, if all of them agree in time.
+func (e *Engine) startGroup(ctx context.Context, there []Peer, patience time.Duration) error {
+	s, group := e.cluster, journal.ID(RandomNode())
 	if ok, err := e.promise(promise{s.self, group}); !ok || err != nil {
 		return err
 	}
 	agreed := make(chan consensus.Node, len(there))
 	s.mu.Lock()
-	s.founding, s.agreed = group, agreed
+	s.starting, s.agreed = group, agreed
 	s.mu.Unlock()
 	say := func(step step) {
 		for _, p := range there {
 			if p.Node != s.self {
-				e.send(p.Node, frameFound, &proposal{From: s.self, Group: group, Step: step})
+				e.send(p.Node, frameBootstrap, &bootstrapMsg{From: s.self, Group: group, Step: step})
 			}
 		}
 	}
-	say(asks)
+	say(stepAsk)
 	founders := []consensus.Node{s.self}
 	wait, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
@@ -179,21 +179,21 @@ func (e *Engine) begin(ctx context.Context, there []Peer, patience time.Duration
 		}
 	}
 	s.joining.Lock()
-	if len(founders) == len(there) && e.meta() == nil {
+	if len(founders) == len(there) && e.group() == nil {
 		defer s.joining.Unlock()
 		slices.Sort(founders)
-		return e.belong(&identity{Node: s.self, Meta: group, Founders: founders})
+		return e.joinGroup(&identity{Node: s.self, Meta: group, InitialVoters: founders})
 	}
 	s.joining.Unlock()
 	s.mu.Lock() // a server has gone, or has given its promise to another one; gather tries again
-	s.founding = 0
+	s.starting = 0
 	s.mu.Unlock()
-	say(hasGivenUp)
+	say(stepAbort)
 	return e.release(promise{s.self, group})
 }
 
 // awaited is the server that has this one's promise, 0 if there is none.
-func (s *shared) awaited() consensus.Node {
+func (s *cluster) awaited() consensus.Node {
 	s.joining.Lock()
 	defer s.joining.Unlock()
 	return s.promised.To
@@ -202,46 +202,48 @@ func (s *shared) awaited() consensus.Node {
 // promise returns false if another server already has the promise. That server may have given up without this one being
 // told.
 func (e *Engine) promise(p promise) (bool, error) {
-	s := e.shared
+	s := e.cluster
 	s.joining.Lock()
 	defer s.joining.Unlock()
 	s.mu.Lock()
-	busy := s.founding != 0
+	busy := s.starting != 0
 	s.mu.Unlock()
 	switch old := s.promised; {
-	case e.meta() != nil || old.To == s.self && busy && p.To != s.self:
+	case e.group() != nil || old.To == s.self && busy && p.To != s.self:
 		return false, nil
 	case old.To != 0 && old.To != s.self && old.To != p.To:
-		e.send(old.To, frameFound, &proposal{From: s.self, Group: old.Group, Step: doubts})
+		e.send(old.To, frameBootstrap, &bootstrapMsg{From: s.self, Group: old.Group, Step: stepQuery})
 		return false, nil
 	}
 	s.promised = p
-	return true, e.remember(&identity{Node: s.self, Promised: p})
+	return true, e.saveIdentity(&identity{Node: s.self, Promised: p})
 }
 
 // release ends a promise.
 func (e *Engine) release(p promise) error {
-	s := e.shared
+	s := e.cluster
 	s.joining.Lock()
 	defer s.joining.Unlock()
-	if e.meta() != nil || s.promised != p {
+	if e.group() != nil || s.promised != p {
 		return nil
 	}
 	s.promised = promise{}
-	return e.remember(&identity{Node: s.self})
+	return e.saveIdentity(&identity{Node: s.self})
 }
 
-// proposed handles a message of another server from before there is a group.
-func (e *Engine) proposed(body []byte) error {
-	var p proposal
+// receiveBootstrap handles a message of another server from before there is a group.
+func (e *Engine) receiveBootstrap(body []byte) error {
+	var p bootstrapMsg
 	if err := json.Unmarshal(body, &p); err != nil {
 		return fmt.Errorf("a frame of another server: %w", err)
 	}
-	s := e.shared
-	answer := func(step step) { e.send(p.From, frameFound, &proposal{From: s.self, Group: p.Group, Step: step}) }
+	s := e.cluster
+	answer := func(step step) {
+		e.send(p.From, frameBootstrap, &bootstrapMsg{From: s.self, Group: p.Group, Step: step})
+	}
 	s.mu.Lock()
-	mine := s.founding == p.Group
-	if mine && p.Step == agrees {
+	mine := s.starting == p.Group
+	if mine && p.Step == stepAgree {
 		select {
 		case s.agreed <- p.From:
 		default: // it has already said so
@@ -249,49 +251,49 @@ func (e *Engine) proposed(body []byte) error {
 	}
 	s.mu.Unlock()
 	switch p.Step {
-	case asks:
+	case stepAsk:
 		ok, err := e.promise(promise{p.From, p.Group})
 		if ok && err == nil {
-			answer(agrees)
+			answer(stepAgree)
 		}
 		return err
-	case doubts:
-		if m := e.meta(); !mine && (m == nil || m.id != p.Group) {
-			answer(hasGivenUp)
+	case stepQuery:
+		if g := e.group(); !mine && (g == nil || g.id != p.Group) {
+			answer(stepAbort)
 		}
-	case hasGivenUp:
+	case stepAbort:
 		return e.release(promise{p.From, p.Group})
 	}
 	return nil
 }
 
-// invited handles an invitation to a group. A server that belongs to a group accepts no other, unless its own group has
+// receiveInvitation handles an invitation to a group. A server that belongs to a group accepts no other, unless its own group has
 // joined that one.
-func (e *Engine) invited(body []byte) error {
+func (e *Engine) receiveInvitation(body []byte) error {
 	var in invitation
-	if err := json.Unmarshal(body, &in); err != nil || in.Group == 0 || len(in.Founders) == 0 {
+	if err := json.Unmarshal(body, &in); err != nil || in.Group == 0 || len(in.InitialVoters) == 0 {
 		return fmt.Errorf("an invitation of another server is not valid: %w", err)
 	}
-	s := e.shared
-	e.leaveStreams(in.Lost)
+	s := e.cluster
+	e.abandonStreams(in.Lost)
 	if in.Removed {
 		if !s.removed.Swap(true) {
 			e.log.Error("This server was removed from the cluster. To let it keep streams again, start it with an empty store_dir")
 		}
 		return nil
 	}
-	if m := e.meta(); m != nil {
-		if in.Instead == m.id && !(in.Leaderless && e.led(m.log, nil)) {
-			m.follow(&in)
+	if g := e.group(); g != nil {
+		if in.Instead == g.id && !(in.Leaderless && e.led(g.log, nil)) {
+			g.switchGroup(&in)
 		}
 		return nil
 	}
 	s.joining.Lock()
 	defer s.joining.Unlock()
-	if e.meta() != nil || s.promised.To != 0 && s.promised.Group != in.Group {
+	if e.group() != nil || s.promised.To != 0 && s.promised.Group != in.Group {
 		return nil
 	}
-	return e.belong(&identity{Node: s.self, Meta: in.Group, Founders: in.Founders})
+	return e.joinGroup(&identity{Node: s.self, Meta: in.Group, InitialVoters: in.InitialVoters})
 }
 
 func (e *Engine) send(to consensus.Node, kind byte, v any) {
@@ -300,103 +302,103 @@ func (e *Engine) send(to consensus.Node, kind byte, v any) {
 	}
 }
 
-// belong makes this server a member of a meta group from now on, including after a restart.
-func (e *Engine) belong(id *identity) error {
-	if err := e.remember(id); err != nil {
+// joinGroup makes this server a member of a meta group from now on, including after a restart.
+func (e *Engine) joinGroup(id *identity) error {
+	if err := e.saveIdentity(id); err != nil {
 		return err
 	}
-	if old := e.shared.meta.Load(); old != nil {
+	if old := e.cluster.group.Load(); old != nil {
 		old.end()
 	}
-	m, err := joinMeta(e, id)
+	g, err := openGroup(e, id)
 	if err != nil {
 		return err
 	}
-	e.shared.meta.Store(m)
-	m.tasks.Go("roster", m.carryOut)
-	m.tasks.Go("membership", m.tend)
-	m.tasks.Go("merging", m.merge)
-	m.tasks.Go("survivors", m.surviving)
+	e.cluster.group.Store(g)
+	g.tasks.Go("roster", g.reconcile)
+	g.tasks.Go("membership", g.maintain)
+	g.tasks.Go("merging", g.merge)
+	g.tasks.Go("survivors", g.rescueStreams)
 	return nil
 }
 
-// tend keeps the roster up to date, and the groups as it specifies. It also invites new servers.
-func (m *meta) tend(ctx context.Context) {
-	look, audit, unknown := time.NewTicker(lookAround), time.NewTicker(auditEvery), time.Now()
+// maintain keeps the roster up to date, and the groups as it specifies. It also invites new servers.
+func (g *Group) maintain(ctx context.Context) {
+	look, audit, unknown := time.NewTicker(pollEvery), time.NewTicker(auditEvery), time.Now()
 	defer look.Stop()
 	defer audit.Stop()
 	for kept := false; ; {
-		for _, p := range m.engine.present() {
+		for _, p := range g.engine.present() {
 			switch {
-			case m.removed(p.Node):
-				if m.leads.Load() {
-					m.engine.send(p.Node, frameInvite, &invitation{From: m.engine.shared.self, Group: m.id, Founders: m.founders, Removed: true, Lost: m.rescuedFrom(p.Node)})
+			case g.IsRemoved(p.Node):
+				if g.leads.Load() {
+					g.engine.send(p.Node, frameInvite, &invitation{From: g.engine.cluster.self, Group: g.id, InitialVoters: g.initialVoters, Removed: true, Lost: g.rescuedFrom(p.Node)})
 				}
-			case p.Meta == 0 && (m.leads.Load() || slices.Contains(m.founders, p.Node)):
-				m.engine.send(p.Node, frameInvite, &invitation{From: m.engine.shared.self, Group: m.id, Founders: m.founders})
-			case m.joined(p.Meta), m.continues(p.Meta):
-				m.engine.send(p.Node, frameInvite, &invitation{From: m.engine.shared.self, Group: m.id, Founders: m.founders, Instead: p.Meta, Leaderless: !m.joined(p.Meta)})
+			case p.Meta == 0 && (g.leads.Load() || slices.Contains(g.initialVoters, p.Node)):
+				g.engine.send(p.Node, frameInvite, &invitation{From: g.engine.cluster.self, Group: g.id, InitialVoters: g.initialVoters})
+			case g.hasAbsorbed(p.Meta), g.continues(p.Meta):
+				g.engine.send(p.Node, frameInvite, &invitation{From: g.engine.cluster.self, Group: g.id, InitialVoters: g.initialVoters, Instead: p.Meta, Leaderless: !g.hasAbsorbed(p.Meta)})
 			}
 		}
-		if m.leads.Load() {
-			m.enterServers(ctx)
-			m.raiseLevel(ctx)
-			m.tendServers()
+		if g.leads.Load() {
+			g.registerServers(ctx)
+			g.raiseVersion(ctx)
+			g.reconcileVoters()
 		}
-		if !kept && m.understands() {
-			kept = m.save() == nil // after a restart, streams need not wait until this server has read the log again
+		if !kept && g.Upgraded() {
+			kept = g.Save() == nil // after a restart, streams need not wait until this server has read the log again
 		}
-		m.tendStreams(ctx)
-		m.tellLeader()
-		m.watchStreams()
-		if err := m.enterOwn(ctx); err == nil {
+		g.reconcileMembers(ctx)
+		g.adviseLeader()
+		g.watchStreams()
+		if err := g.registerOwn(ctx); err == nil {
 			unknown = time.Now()
 		} else if ctx.Err() == nil && time.Since(unknown) > enterMax {
 			unknown = time.Now()
-			m.engine.log.Warn(fmt.Sprintf("The other servers do not know yet which streams this one has: %v", err))
+			g.engine.log.Warn(fmt.Sprintf("The other servers do not know yet which streams this one has: %v", err))
 		}
 		select {
 		case <-ctx.Done():
 			return
 		case <-audit.C:
-			m.engine.auditStreams()
+			g.engine.auditStreams()
 		case <-look.C:
 		}
 	}
 }
 
-// enterServers adds the servers that are up to the roster. The leader does that for all.
-func (m *meta) enterServers(ctx context.Context) {
-	for _, p := range m.engine.present() {
-		now := &server{Node: p.Node, Name: p.Name, Cluster: p.Cluster, Tags: p.Tags, Level: p.Level}
-		m.mu.Lock()
-		known := reflect.DeepEqual(m.roster.Servers[p.Node], now)
-		m.mu.Unlock()
-		if p.Meta != m.id || known {
+// registerServers adds the servers that are up to the roster. The leader does that for all.
+func (g *Group) registerServers(ctx context.Context) {
+	for _, p := range g.engine.present() {
+		now := &Server{Node: p.Node, Name: p.Name, Cluster: p.Cluster, Tags: p.Tags, Version: p.Version}
+		g.mu.Lock()
+		known := reflect.DeepEqual(g.state.Servers[p.Node], now)
+		g.mu.Unlock()
+		if p.Meta != g.id || known {
 			continue
 		}
-		switch err := m.give(ctx, &order{Server: now}); {
-		case errors.Is(err, errRemoved):
-			m.engine.warnOnce(p.Node, fmt.Sprintf("Server %s: %v", p.Name, err))
-		case errors.Is(err, errNoMajority):
+		switch err := g.Propose(ctx, &Command{Server: now}); {
+		case errors.Is(err, ErrRemoved):
+			g.engine.warnOnce(p.Node, fmt.Sprintf("Server %s: %v", p.Name, err))
+		case errors.Is(err, ErrNoQuorum):
 			return // streams do not have to wait for that
 		}
 	}
 }
 
-// raiseLevel makes the servers use everything that all of them understand.
-func (m *meta) raiseLevel(ctx context.Context) {
-	m.mu.Lock()
-	upgraded := m.roster.upgraded(m.members.Voters)
-	m.mu.Unlock()
+// raiseVersion makes the servers use everything that all of them understand.
+func (g *Group) raiseVersion(ctx context.Context) {
+	g.mu.Lock()
+	upgraded := g.state.CanUpgrade(g.members.Voters)
+	g.mu.Unlock()
 	if upgraded {
-		_ = m.give(ctx, &order{Level: ordersLevel}) // it is repeated soon
+		_ = g.Propose(ctx, &Command{Version: Version}) // it is repeated soon
 	}
 }
 
 // warnOnce reports a problem with another server, once.
 func (e *Engine) warnOnce(node consensus.Node, text string) {
-	s := e.shared
+	s := e.cluster
 	s.mu.Lock()
 	known := s.warned[node]
 	if s.warned == nil {

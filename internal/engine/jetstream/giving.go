@@ -8,7 +8,7 @@ import (
 	"dunlin/internal/proto/wire"
 )
 
-// giving is how the servers of a cluster answer direct gets of a stream. The leader does that. While there is none, the
+// directGets is how the servers of a cluster answer direct gets of a stream. The leader does that. While there is none, the
 // others receive them as one queue group, so that clients wait for the next leader instead of getting an error. A
 // former leader continues for a moment, until all servers know the next one. A follower first asks the leader what has
 // been committed, once for all gets that have arrived in the meantime, and applies that. The client therefore sees
@@ -16,200 +16,200 @@ import (
 //
 // In the same way, every server could answer the clients near it. But the question costs more than passing a small
 // message on to the leader and its answer back, for the leader as well.
-type giving struct {
+type directGets struct {
 	mu      sync.Mutex
 	subs    []*sublist.Sub
-	over    bool  // the stream has ended here
-	gathers *gets // to be answered after the next question
+	stopped bool      // the stream has ended here
+	queued  *getQueue // to be answered after the next question
 }
 
-// gets are waiting direct gets, with their text.
-type gets struct {
+// getQueue are waiting direct gets, with their text.
+type getQueue struct {
 	list []get
 	text []byte
 }
 
 type get struct{ subject, reply, header, body span }
 
-var someGets = sync.Pool{New: func() any { return new(gets) }}
+var getQueues = sync.Pool{New: func() any { return new(getQueue) }}
 
 const getsKept = 64 << 10 // bytes of text that a list keeps for the next one
 
-func (g *gets) put(text []byte) span {
+func (g *getQueue) put(text []byte) span {
 	from := uint32(len(g.text))
 	g.text = append(g.text, text...)
 	return span{from, uint32(len(g.text))}
 }
 
-func (g *gets) at(s span) []byte { return g.text[s.from:s.to] }
+func (g *getQueue) at(s span) []byte { return g.text[s.from:s.to] }
 
-func (g *gets) add(m *wire.Msg) {
+func (g *getQueue) add(m *wire.Msg) {
 	g.list = append(g.list, get{g.put(m.Subject), g.put(m.Reply), g.put(m.Body[:m.Header]), g.put(m.Body[m.Header:])})
 }
 
 // size is how much they count towards directWaiting while they wait.
-func (g *gets) size() int64 { return int64(len(g.text) + directSize*len(g.list)) }
+func (g *getQueue) size() int64 { return int64(len(g.text) + directSize*len(g.list)) }
 
-func (g *gets) free() {
+func (g *getQueue) free() {
 	if cap(g.text) <= getsKept {
 		g.list, g.text = g.list[:0], g.text[:0]
-		someGets.Put(g)
+		getQueues.Put(g)
 	}
 }
 
 // directGroup is the queue group of all servers that answer direct gets.
 const directGroup = "_sys_"
 
-// giveDirect makes the leader answer direct gets, if the stream's configuration allows them.
-func (s *Stream) giveDirect() {
-	if allowed := s.engine.shared != nil && s.entry.Load().Config.AllowDirect; !allowed || s.leads.Load() {
-		s.giving.set(s, allowed)
+// updateDirectSubs makes the leader answer direct gets, if the stream's configuration allows them.
+func (p *Partition) updateDirectSubs() {
+	if allowed := p.engine.cluster != nil && p.assignment.Load().Config.AllowDirect; !allowed || p.leads.Load() {
+		p.directGets.set(p, allowed)
 	}
 }
 
-// giveMeanwhile makes a follower accept direct gets for as long as there is no leader. It is called periodically.
-func (s *Stream) giveMeanwhile() {
-	if log := s.log.Load(); log != nil && !s.leads.Load() {
-		s.giving.set(s, s.entry.Load().Config.AllowDirect && log.Leader() == 0)
+// coverForLeader makes a follower accept direct gets for as long as there is no leader. It is called periodically.
+func (p *Partition) coverForLeader() {
+	if log := p.log.Load(); log != nil && !p.leads.Load() {
+		p.directGets.set(p, p.assignment.Load().Config.AllowDirect && log.Leader() == 0)
 	}
 }
 
 // set subscribes or unsubscribes.
-func (g *giving) set(s *Stream, on bool) {
+func (g *directGets) set(p *Partition, on bool) {
 	g.mu.Lock()
 	old := g.subs
-	if on = on && !g.over; on == (old != nil) {
+	if on = on && !g.stopped; on == (old != nil) {
 		g.mu.Unlock()
 		return
 	}
 	g.subs = nil
 	for _, sub := range old {
-		s.tenant.account.Unsubscribe(sub)
+		p.tenant.account.Unsubscribe(sub)
 	}
 	if on {
-		to := "$JS.API.DIRECT.GET." + s.name
-		for _, subj := range append(s.engine.addresses(to), s.engine.addresses(to+".>")...) {
-			sub := sublist.NewSub((*directSink)(s), []byte(subj), []byte(directGroup), nil)
+		to := "$JS.API.DIRECT.GET." + p.name
+		for _, subj := range append(p.engine.addresses(to), p.engine.addresses(to+".>")...) {
+			sub := sublist.NewSub((*directSink)(p), []byte(subj), []byte(directGroup), nil)
 			g.subs = append(g.subs, sub)
-			s.tenant.account.Subscribe(sub)
+			p.tenant.account.Subscribe(sub)
 		}
 	}
 	g.mu.Unlock()
-	s.tenant.account.Tell(false)
+	p.tenant.account.Tell(false)
 }
 
 // stop ends it permanently.
-func (g *giving) stop(s *Stream) {
+func (g *directGets) stop(p *Partition) {
 	g.mu.Lock()
-	g.over = true
+	g.stopped = true
 	g.mu.Unlock()
-	g.set(s, false)
+	g.set(p, false)
 }
 
 // directSink receives direct gets for a stream.
-type directSink Stream
+type directSink Partition
 
 func (d *directSink) Deliver(run []wire.Msg, _ *sublist.Sub, b *sublist.Batch) (taken int) {
-	s := (*Stream)(d)
+	p := (*Partition)(d)
 	for i := range run {
 		m := &run[i]
-		if len(m.Reply) == 0 || s.leads.Load() && s.giveLast(m, b) || s.gather(m, b) {
+		if len(m.Reply) == 0 || p.leads.Load() && p.tryLast(m, b) || p.queueGet(m, b) {
 			taken++
 		}
 	}
 	return taken
 }
 
-// giveLast is getLast for a subject that has not been parsed yet.
-func (s *Stream) giveLast(m *wire.Msg, b *sublist.Batch) bool {
+// tryLast is getLast for a subject that has not been parsed yet.
+func (p *Partition) tryLast(m *wire.Msg, b *sublist.Batch) bool {
 	_, subj, ok := jsapi.ParseDirectLast(m.Subject)
-	return ok && len(m.Body) == m.Header && s.getLast(subj, m, b)
+	return ok && len(m.Body) == m.Header && p.getLast(subj, m, b)
 }
 
-// gather keeps a direct get for the loop. It returns false if too many are waiting.
-func (s *Stream) gather(m *wire.Msg, b *sublist.Batch) bool {
-	if s.asked.Load() > directWaiting {
+// queueGet keeps a direct get for the loop. It returns false if too many are waiting.
+func (p *Partition) queueGet(m *wire.Msg, b *sublist.Batch) bool {
+	if p.directBytes.Load() > directWaiting {
 		return false
 	}
-	if s.leads.Load() {
-		g := someGets.Get().(*gets)
+	if p.leads.Load() {
+		g := getQueues.Get().(*getQueue)
 		g.add(m)
-		s.asked.Add(g.size())
-		s.enqueue(b.Origin, s.giveAll(g))
+		p.directBytes.Add(g.size())
+		p.enqueue(b.Origin, p.answerOp(g))
 		return true
 	}
-	g := &s.giving
+	g := &p.directGets
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.gathers == nil {
-		g.gathers = someGets.Get().(*gets)
-		b.Touched = append(b.Touched, (*directSink)(s))
+	if g.queued == nil {
+		g.queued = getQueues.Get().(*getQueue)
+		b.Touched = append(b.Touched, (*directSink)(p))
 	}
-	before := g.gathers.size()
-	g.gathers.add(m)
-	s.asked.Add(g.gathers.size() - before)
+	before := g.queued.size()
+	g.queued.add(m)
+	p.directBytes.Add(g.queued.size() - before)
 	return true
 }
 
 // Flush implements sublist.Flusher: a client has sent everything for now.
 func (d *directSink) Flush() {
-	s := (*Stream)(d)
-	s.giving.mu.Lock()
-	g := s.giving.gathers
-	s.giving.gathers = nil
-	s.giving.mu.Unlock()
+	p := (*Partition)(d)
+	p.directGets.mu.Lock()
+	g := p.directGets.queued
+	p.directGets.queued = nil
+	p.directGets.mu.Unlock()
 	if g != nil {
-		s.giveLatest(g)
+		p.answerLatest(g)
 	}
 }
 
-// giveLatest answers once this server has everything that is committed now.
-func (s *Stream) giveLatest(g *gets) {
-	log := s.log.Load()
+// answerLatest answers once this server has everything that is committed now.
+func (p *Partition) answerLatest(g *getQueue) {
+	log := p.log.Load()
 	if log == nil {
-		s.Do(func() { s.passOn(g) })
+		p.Do(func() { p.forwardGets(g) })
 		return
 	}
 	log.Read(func(ok bool) {
 		if !ok {
-			s.Do(func() { s.passOn(g) })
+			p.Do(func() { p.forwardGets(g) })
 			return
 		}
-		o := s.giveAll(g)
+		o := p.answerOp(g)
 		o.anywhere = true
-		s.enqueue(nil, o)
+		p.enqueue(nil, o)
 	})
 }
 
-// giveAll answers them from the loop.
-func (s *Stream) giveAll(g *gets) op {
+// answerOp answers them from the loop.
+func (p *Partition) answerOp(g *getQueue) op {
 	return op{
 		run: func() {
 			for i := range g.list {
-				s.give(g, &g.list[i])
+				p.answerGet(g, &g.list[i])
 			}
-			s.asked.Add(-g.size())
+			p.directBytes.Add(-g.size())
 			g.free()
 		},
 		refuse: func(err *jsapi.Error) {
-			if err == jsapi.ErrClusterNotAvail && s.ended == nil { // another server leads now
-				s.giveLatest(g)
+			if err == jsapi.ErrClusterNotAvail && p.ended == nil { // another server leads now
+				p.answerLatest(g)
 			} else {
-				s.passOn(g)
+				p.forwardGets(g)
 			}
 		},
 	}
 }
 
-func (s *Stream) give(g *gets, one *get) {
+func (p *Partition) answerGet(g *getQueue, one *get) {
 	reply, header, body := g.at(one.reply), g.at(one.header), g.at(one.body)
 	if !jsapi.ServesLevel(wire.Field(header, jsapi.HdrRequiredAPILevel)) {
-		s.answerStatus(reply, jsapi.StatusRequiredLevel)
+		p.answerStatus(reply, jsapi.StatusRequiredLevel)
 		return
 	}
 	if _, subj, ok := jsapi.ParseDirectLast(g.at(one.subject)); ok && len(body) == 0 {
-		m, ok, err := s.replica.Store.Load(s.replica.Store.LastOf(subj))
-		s.answerWith(reply, &m, ok, err, false)
+		m, ok, err := p.replica.Store.Load(p.replica.Store.LastOf(subj))
+		p.answerWith(reply, &m, ok, err, false)
 		return
 	}
 	to, ok := jsapi.ParseAddress(string(g.at(one.subject)))
@@ -218,40 +218,40 @@ func (s *Stream) give(g *gets, one *get) {
 	}
 	q, status := jsapi.ParseDirectGet(&to, body)
 	if status != "" {
-		s.answerStatus(reply, status)
+		p.answerStatus(reply, status)
 		return
 	}
-	s.direct(reply, &q)
+	p.direct(reply, &q)
 }
 
-// passOn passes direct gets to another server that has the stream, because this one is too far behind, or has damaged
+// forwardGets passes direct gets to another server that has the stream, because this one is too far behind, or has damaged
 // files. Without a leader, no server can answer. It runs in the loop.
-func (s *Stream) passOn(g *gets) {
+func (p *Partition) forwardGets(g *getQueue) {
 	defer g.free()
-	s.asked.Add(-g.size())
-	log := s.log.Load()
-	leaderless := s.ended == nil && (log == nil || log.Leader() == 0)
+	p.directBytes.Add(-g.size())
+	log := p.log.Load()
+	leaderless := p.ended == nil && (log == nil || log.Leader() == 0)
 	if !leaderless {
-		s.giving.set(s, false)
+		p.directGets.set(p, false)
 	}
 	for i := range g.list {
 		one := &g.list[i]
-		if subject := string(g.at(one.subject)); !leaderless && s.tenant.listens(subject) {
-			s.tenant.client.Request(subject, string(g.at(one.reply)), g.at(one.header), g.at(one.body))
+		if subject := string(g.at(one.subject)); !leaderless && p.tenant.listens(subject) {
+			p.tenant.client.Request(subject, string(g.at(one.reply)), g.at(one.header), g.at(one.body))
 		} else {
-			s.tenant.client.Publish(string(g.at(one.reply)), "", statusHeader("503 "+jsapi.ErrClusterNotAvail.Description), nil)
+			p.tenant.client.Publish(string(g.at(one.reply)), "", statusHeader("503 "+jsapi.ErrClusterNotAvail.Description), nil)
 		}
 	}
 }
 
 // mirrorSink receives direct gets for the stream that this one mirrors, if no server here has that stream.
-type mirrorSink Stream
+type mirrorSink Partition
 
 func (d *mirrorSink) Deliver(run []wire.Msg, sub *sublist.Sub, b *sublist.Batch) int {
-	s := (*Stream)(d)
-	t, m, config := s.tenant, s.engine.meta(), s.entry.Load().Config
-	if !config.MirrorDirect || config.Mirror == nil || t.stream([]byte(config.Mirror.Name)) != nil || m != nil && m.named(t.account.Name, config.Mirror.Name) != nil {
+	p := (*Partition)(d)
+	t, g, config := p.tenant, p.engine.group(), p.assignment.Load().Config
+	if !config.MirrorDirect || config.Mirror == nil || t.partition([]byte(config.Mirror.Name)) != nil || g != nil && g.Lookup(t.account.Name, config.Mirror.Name) != nil {
 		return 0
 	}
-	return (*directSink)(s).Deliver(run, sub, b)
+	return (*directSink)(p).Deliver(run, sub, b)
 }

@@ -21,8 +21,8 @@ const (
 type identity struct {
 	Node consensus.Node `json:"node"`
 	// Meta is the server's meta group, 0 while there is none, and Founders are the members with which the group began.
-	Meta     journal.ID       `json:"meta,omitempty"`
-	Founders []consensus.Node `json:"founders,omitempty"`
+	Meta          journal.ID       `json:"meta,omitempty"`
+	InitialVoters []consensus.Node `json:"founders,omitempty"`
 	// Left are groups that it belonged to before. They have become part of others.
 	Left []journal.ID `json:"left,omitempty"`
 	// Promised is only used by a server that belongs to no group yet.
@@ -31,17 +31,17 @@ type identity struct {
 
 func (e *Engine) identityPath() string { return filepath.Join(e.o.Dir, identityFile) }
 
-// identify reads the identity of this server, or creates a new one.
-func (e *Engine) identify() (*identity, error) {
+// loadIdentity reads the identity of this server, or creates a new one.
+func (e *Engine) loadIdentity() (*identity, error) {
 	id := new(identity)
 	err := readSealed(e.o.FS, e.identityPath(), identityMagic, id)
 	if !errors.Is(err, fs.ErrNotExist) {
 		return id, err
 	}
 	if id.Node = e.o.Members.Self; id.Node == 0 {
-		id.Node = drawNode()
+		id.Node = RandomNode()
 	}
-	return id, e.remember(id)
+	return id, e.saveIdentity(id)
 }
 
 // checkAlone refuses a folder whose streams are shared with other servers: on its own, this server would miss their
@@ -59,9 +59,9 @@ func (e *Engine) checkAlone() error {
 	return nil
 }
 
-func (e *Engine) remember(id *identity) error {
+func (e *Engine) saveIdentity(id *identity) error {
 	return writeSealed(e.o.FS, e.identityPath(), identityMagic, id)
 }
 
-// drawNode returns a random number for a server or replica. Raft reserves 0 and the highest ones.
-func drawNode() consensus.Node { return consensus.Node(rand.Uint64N(1<<63) + 1) }
+// RandomNode returns a random number for a server or replica. Raft reserves 0 and the highest ones.
+func RandomNode() consensus.Node { return consensus.Node(rand.Uint64N(1<<63) + 1) }

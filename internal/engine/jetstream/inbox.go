@@ -18,35 +18,35 @@ import (
 	"dunlin/internal/proto/wire"
 )
 
-// lettersBytes limits the letters that wait for the loop.
-const lettersBytes = 8 << 20
+// inputBytesMax limits the letters that wait for the loop.
+const inputBytesMax = 8 << 20
 
 // batch is the command that collects messages until it is proposed, with the reply subjects of their publishers.
 type batch struct {
 	command []byte
 	within  []byte // the command, if the account is nearly full
 	n       uint32
-	wanted  []wanted // in the order of the messages
+	acks    []replyRef // in the order of the messages
 	replies []byte
-	refused []wanted // those that arrived when the inbox was full
+	refused []replyRef // those that arrived when the inbox was full
 	fast    []fastMember
 	whole   []wholeBatch
 }
 
-// wanted is a request for an answer to message n of a batch.
-type wanted struct{ n, from, to uint32 }
+// replyRef is a request for an answer to message n of a batch.
+type replyRef struct{ n, from, to uint32 }
 
 var batches = sync.Pool{New: func() any { return new(batch) }}
 
 // commandHead is the size of a command without messages.
 var commandHead = len(stream.Begin(nil, stream.KindAppend, 0))
 
-// batchKept is the most memory that a batch keeps for the next one.
-const batchKept = 4 << 20
+// pooledBatchMax is the most memory that a batch keeps for the next one.
+const pooledBatchMax = 4 << 20
 
-// gathersMax is the size from which on a command accepts no more messages: even with the largest message, the log still
+// commandBytesMax is the size from which on a command accepts no more messages: even with the largest message, the log still
 // accepts it.
-const gathersMax = journal.BodyMax / 2
+const commandBytesMax = journal.BodyMax / 2
 
 func newBatch() *batch {
 	b := batches.Get().(*batch)
@@ -55,37 +55,37 @@ func newBatch() *batch {
 }
 
 func (b *batch) free() {
-	if cap(b.command)+cap(b.within) > batchKept {
+	if cap(b.command)+cap(b.within) > pooledBatchMax {
 		return
 	}
 	clear(b.fast)
-	b.n, b.wanted, b.replies, b.refused, b.fast, b.whole = 0, b.wanted[:0], b.replies[:0], b.refused[:0], b.fast[:0], b.whole[:0]
+	b.n, b.acks, b.replies, b.refused, b.fast, b.whole = 0, b.acks[:0], b.replies[:0], b.refused[:0], b.fast[:0], b.whole[:0]
 	batches.Put(b)
 }
 
-func (b *batch) want(n uint32, reply []byte) wanted {
+func (b *batch) addReply(n uint32, reply []byte) replyRef {
 	from := uint32(len(b.replies))
 	b.replies = append(b.replies, reply...)
-	return wanted{n, from, uint32(len(b.replies))}
+	return replyRef{n, from, uint32(len(b.replies))}
 }
 
-func (b *batch) reply(w wanted) []byte { return b.replies[w.from:w.to] }
+func (b *batch) reply(w replyRef) []byte { return b.replies[w.from:w.to] }
 
-// letter is a client's message to a consumer: an acknowledgement, a request for messages, or an answer to flow control.
+// consumerInput is a client's message to a consumer: an acknowledgement, a request for messages, or an answer to flow control.
 // Its text is in the inbox.
-type letter struct {
-	kind                         letterKind
+type consumerInput struct {
+	kind                         inputKind
 	of                           jsapi.Delivery
 	consumer                     *Consumer
 	subject, reply, header, body span
 }
 
-type letterKind uint8
+type inputKind uint8
 
 const (
-	ackLetter letterKind = iota
-	pullLetter
-	flowLetter
+	ackInput inputKind = iota
+	pullInput
+	flowInput
 )
 
 type span struct{ from, to uint32 }
@@ -105,42 +105,42 @@ type commit struct {
 
 // inbox holds the work that other goroutines pass to the loop of a stream.
 type inbox struct {
-	mu       sync.Mutex
-	active   bool // the loop is running, or another goroutine is doing its work
-	called   bool // there has been work for the loop since another goroutine began to do its work
-	awaits   bool // the loop's goroutine is waiting to be called
-	ending   bool // the log has been closed, and no longer answers
-	promised bool // a publisher has promised to flush
-	closed   bool
+	mu           sync.Mutex
+	active       bool // the loop is running, or another goroutine is doing its work
+	called       bool // there has been work for the loop since another goroutine began to do its work
+	waiting      bool // the loop's goroutine is waiting to be called
+	ending       bool // the log has been closed, and no longer answers
+	flushPending bool // a publisher has promised to flush
+	closed       bool
 
-	batch   *batch // nil if no messages are waiting
-	held    int64  // bytes of messages that were accepted but not applied yet
-	letters []letter
-	text    []byte // of the letters and notes
+	batch  *batch // nil if no messages are waiting
+	held   int64  // bytes of messages that were accepted but not applied yet
+	inputs []consumerInput
+	text   []byte // of the letters and notes
 	batching
-	copies  sourcing.Queue // messages of other streams
-	ops     []op
-	commits []commit
-	term    *uint64              // in which this server leads the stream, 0 if it does not; nil: unchanged
-	failed  error                // of the log
-	known   map[string]*Consumer // by name, for letters
-	heard   []*Consumer          // whose deliver subject clients have subscribed to, or unsubscribed from
-	rang    bool
-	writers writers
+	copies          sourcing.Queue // messages of other streams
+	ops             []op
+	commits         []commit
+	term            *uint64              // in which this server leads the stream, 0 if it does not; nil: unchanged
+	failed          error                // of the log
+	known           map[string]*Consumer // by name, for letters
+	interestChanged []*Consumer          // whose deliver subject clients have subscribed to, or unsubscribed from
+	timerFired      bool
+	writers         writers
 }
 
 // op is an API call, or other work, that the loop runs after it has applied the current batch. If the stream has been
 // deleted or stopped by then, refuse is called instead.
 type op struct {
-	after  uint64
-	run    func()
-	refuse func(*jsapi.Error)
-	look   bool // for monitoring: it does not keep an idle stream from closing its files
+	after   uint64
+	run     func()
+	refuse  func(*jsapi.Error)
+	passive bool // for monitoring: it does not keep an idle stream from closing its files
 	// anywhere: it needs no leader.
 	anywhere bool
 }
 
-func (o op) works() bool { return !o.look }
+func (o op) isWork() bool { return !o.passive }
 
 // writers remembers the most recent publishers: a client that reads its own messages has to wait until they are
 // applied.
@@ -183,8 +183,8 @@ func (w *writers) of(who sublist.Sink) uint64 {
 	return w.others
 }
 
-// gather returns the batch that is currently collecting messages. The caller holds the inbox's lock.
-func (in *inbox) gather() *batch {
+// currentBatch returns the batch that is currently collecting messages. The caller holds the inbox's lock.
+func (in *inbox) currentBatch() *batch {
 	if in.batch == nil {
 		in.batch = newBatch()
 		in.writers.batch++
@@ -193,43 +193,43 @@ func (in *inbox) gather() *batch {
 }
 
 // Deliver implements sublist.Sink for messages that the stream stores.
-func (s *Stream) Deliver(run []wire.Msg, sub *sublist.Sub, b *sublist.Batch) int {
-	in, o, domain := &s.inbox, &s.engine.o, jsapi.DomainLen(sub.Subject())
+func (p *Partition) Deliver(run []wire.Msg, sub *sublist.Sub, b *sublist.Batch) int {
+	in, o, domain := &p.inbox, &p.engine.o, jsapi.DomainLen(sub.Subject())
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	if in.closed {
 		return 0
 	}
-	w, fast := in.gather(), fastRun{}
+	w, fast := in.currentBatch(), fastRun{}
 	for i := range run {
 		m := &run[i]
-		if in.held > o.BufferedBytes || len(w.command) > gathersMax || int(w.n) >= o.BufferedMsgs {
+		if in.held > o.BufferedBytes || len(w.command) > commandBytesMax || int(w.n) >= o.BufferedMsgs {
 			if len(m.Reply) > 0 && len(w.refused) < o.BufferedMsgs {
-				w.refused = append(w.refused, w.want(0, m.Reply))
+				w.refused = append(w.refused, w.addReply(0, m.Reply))
 			}
 			continue
 		}
 		subject := m.Subject[domain:]
 		if jsapi.IsFast(m.Reply) {
-			s.fastMessage(&fast, w, subject, m)
+			p.fastMessage(&fast, w, subject, m)
 			continue
 		}
-		if m.Header > 0 && s.member(w, subject, m) {
+		if m.Header > 0 && p.addAtomic(w, subject, m) {
 			continue
 		}
 		before := len(w.command)
 		w.command = stream.AddMessage(w.command, subject, stored(m.Body[:m.Header]), m.Body[m.Header:])
 		in.held += int64(len(w.command) - before)
 		if len(m.Reply) > 0 {
-			w.wanted = append(w.wanted, w.want(w.n, m.Reply))
+			w.acks = append(w.acks, w.addReply(w.n, m.Reply))
 		}
 		w.n++
 	}
 	if in.held > o.BufferedBytes/2 {
-		b.Behind(s, in.held)
+		b.Behind(p, in.held)
 	}
 	in.writers.note(b.Origin)
-	in.promise(s, b)
+	in.requestFlush(p, b)
 	return len(run)
 }
 
@@ -258,31 +258,31 @@ func stored(header []byte) []byte {
 }
 
 // Keeps implements broker.Keeper.
-func (s *Stream) Keeps(subj string) (stream, as string) {
-	if t := s.entry.Load().Config.SubjectTransform; t != nil {
+func (p *Partition) Keeps(subj string) (stream, as string) {
+	if t := p.assignment.Load().Config.SubjectTransform; t != nil {
 		if to, err := mapping.NewTransform(t.Source, t.Destination); err == nil {
 			if as, ok := to.Apply(nil, []byte(subj), 0); ok {
-				return s.name, string(as)
+				return p.name, string(as)
 			}
 		}
 	}
-	return s.name, subj
+	return p.name, subj
 }
 
-// promise makes the publisher of b wake the loop once it has delivered everything.
-func (in *inbox) promise(s *Stream, b *sublist.Batch) {
+// requestFlush makes the publisher of b wake the loop once it has delivered everything.
+func (in *inbox) requestFlush(p *Partition, b *sublist.Batch) {
 	in.called = true
-	if !in.active && !in.promised {
-		in.promised = true
-		b.Touched = append(b.Touched, s)
+	if !in.active && !in.flushPending {
+		in.flushPending = true
+		b.Touched = append(b.Touched, p)
 	}
 }
 
 // Flush implements sublist.Flusher.
-func (s *Stream) Flush() {
-	s.inbox.mu.Lock()
-	s.inbox.promised = false
-	s.wake()
+func (p *Partition) Flush() {
+	p.inbox.mu.Lock()
+	p.inbox.flushPending = false
+	p.wake()
 }
 
 // How long a publisher that is faster than the disk is held back.
@@ -292,104 +292,104 @@ const (
 )
 
 // HoldBack implements sublist.Slow.
-func (s *Stream) HoldBack(ctx context.Context, by int64, brief bool) (late bool) {
+func (p *Partition) HoldBack(ctx context.Context, by int64, brief bool) (late bool) {
 	most := holdBack
 	if brief {
 		most = holdBackBrief
 	}
 	ctx, cancel := context.WithTimeout(ctx, most)
 	defer cancel()
-	in := &s.inbox
+	in := &p.inbox
 	stop := context.AfterFunc(ctx, func() {
 		in.mu.Lock()
 		defer in.mu.Unlock()
-		s.drained.Broadcast()
+		p.drained.Broadcast()
 	})
 	defer stop()
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	for in.held > by/2 && ctx.Err() == nil && !in.closed {
-		s.drained.Wait()
+		p.drained.Wait()
 	}
-	return in.held > s.engine.o.BufferedBytes/4*3
+	return in.held > p.engine.o.BufferedBytes/4*3
 }
 
-// end stops the loop from waiting for the log, which has been closed: without a majority, it would never report what
+// stopWaiting stops the loop from waiting for the log, which has been closed: without a majority, it would never report what
 // happened to a message.
-func (s *Stream) end() {
-	in := &s.inbox
+func (p *Partition) stopWaiting() {
+	in := &p.inbox
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	if in.ending = true; in.awaits {
-		in.awaits, in.active = false, true
-		s.again.Signal()
+	if in.ending = true; in.waiting {
+		in.waiting, in.active = false, true
+		p.woken.Signal()
 	}
 }
 
 // wake starts the loop unless it is running. The caller holds the inbox's lock, which wake releases.
-func (s *Stream) wake() {
-	in := &s.inbox
+func (p *Partition) wake() {
+	in := &p.inbox
 	start := !in.active
-	if start && in.awaits {
-		start, in.awaits = false, false
-		s.again.Signal()
+	if start && in.waiting {
+		start, in.waiting = false, false
+		p.woken.Signal()
 	}
 	in.active, in.called = true, true
 	in.mu.Unlock()
-	if start && !s.engine.tasks.Go("stream", s.run) {
+	if start && !p.engine.tasks.Go("stream", p.run) {
 		in.mu.Lock()
 		in.active, in.closed = false, true
-		s.drained.Broadcast()
+		p.drained.Broadcast()
 		in.mu.Unlock()
 	}
 }
 
-// standIn lets a client's goroutine do a short piece of the loop's work, until standBack. It returns false if there is
+// borrowLoop lets a client's goroutine do a short piece of the loop's work, until returnLoop. It returns false if there is
 // other work for the loop, or if something that the client has published is not applied yet.
-func (s *Stream) standIn(who sublist.Sink) bool {
-	in := &s.inbox
+func (p *Partition) borrowLoop(who sublist.Sink) bool {
+	in := &p.inbox
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	if in.active || in.closed || in.writers.of(who) > s.batches || s.replica.State() == replica.Idle || s.declines() {
+	if in.active || in.closed || in.writers.of(who) > p.appliedBatch || p.replica.State() == replica.Idle || p.declines() {
 		return false
 	}
 	in.active, in.called = true, false
 	return true
 }
 
-func (s *Stream) standBack() {
-	in := &s.inbox
+func (p *Partition) returnLoop() {
+	in := &p.inbox
 	in.mu.Lock()
 	if in.active = false; in.called {
-		s.wake()
+		p.wake()
 		return
 	}
 	if in.closed {
-		s.drained.Broadcast()
+		p.drained.Broadcast()
 	}
 	in.mu.Unlock()
 }
 
 // seal waits until no goroutine is standing in for the loop, and prevents it from now on. The loop has ended
 // permanently.
-func (s *Stream) seal() {
-	s.inbox.mu.Lock()
-	defer s.inbox.mu.Unlock()
-	for s.inbox.closed = true; s.inbox.active; {
-		s.drained.Wait()
+func (p *Partition) seal() {
+	p.inbox.mu.Lock()
+	defer p.inbox.mu.Unlock()
+	for p.inbox.closed = true; p.inbox.active; {
+		p.drained.Wait()
 	}
 }
 
 // Leads implements replica.Owner.
-func (s *Stream) Leads(term uint64) {
-	s.inbox.mu.Lock()
-	s.inbox.term = &term
-	s.wake()
+func (p *Partition) Leads(term uint64) {
+	p.inbox.mu.Lock()
+	p.inbox.term = &term
+	p.wake()
 }
 
-// elected returns the new term to a stream that is being opened. That alone does not start the loop, unless it first
+// takeTerm returns the new term to a stream that is being opened. That alone does not start the loop, unless it first
 // has to apply commands.
-func (in *inbox) elected() *uint64 {
+func (in *inbox) takeTerm() *uint64 {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	if len(in.commits) > 0 {
@@ -401,74 +401,74 @@ func (in *inbox) elected() *uint64 {
 }
 
 // Committed implements replica.Owner.
-func (s *Stream) Committed(at journal.Position, body []byte) {
-	s.inbox.mu.Lock()
-	s.inbox.commits = append(s.inbox.commits, commit{at: at, body: body})
-	s.wake()
+func (p *Partition) Committed(at journal.Position, body []byte) {
+	p.inbox.mu.Lock()
+	p.inbox.commits = append(p.inbox.commits, commit{at: at, body: body})
+	p.wake()
 }
 
 // Members implements replica.Owner.
-func (s *Stream) Members(at journal.Position, m consensus.Members) {
-	s.inbox.mu.Lock()
-	s.inbox.commits = append(s.inbox.commits, commit{at: at, members: &m})
-	s.wake()
+func (p *Partition) Members(at journal.Position, m consensus.Members) {
+	p.inbox.mu.Lock()
+	p.inbox.commits = append(p.inbox.commits, commit{at: at, members: &m})
+	p.wake()
 }
 
 // Failed implements replica.Owner.
-func (s *Stream) Failed(err error) {
-	s.inbox.mu.Lock()
-	s.inbox.failed = err
-	s.wake()
+func (p *Partition) Failed(err error) {
+	p.inbox.mu.Lock()
+	p.inbox.failed = err
+	p.wake()
 }
 
-// ring is called at the time at which the stream wanted to be woken.
-func (s *Stream) ring() {
-	s.inbox.mu.Lock()
-	s.inbox.rang = true
-	s.wake()
+// wakeByTimer is called at the time at which the stream wanted to be woken.
+func (p *Partition) wakeByTimer() {
+	p.inbox.mu.Lock()
+	p.inbox.timerFired = true
+	p.wake()
 }
 
 // enqueue makes the loop execute o, after everything that the same client has published before.
-func (s *Stream) enqueue(who sublist.Sink, o op) {
-	in := &s.inbox
+func (p *Partition) enqueue(who sublist.Sink, o op) {
+	in := &p.inbox
 	in.mu.Lock()
 	if who != nil {
 		o.after = in.writers.of(who)
 	}
 	in.ops = append(in.ops, o)
-	s.wake()
+	p.wake()
 }
 
 // ask makes the loop call run, or refuse if that is not possible, and returns when that is done.
-func (s *Stream) ask(run func(), refuse func(*jsapi.Error)) {
+func (p *Partition) ask(run func(), refuse func(*jsapi.Error)) {
 	done := make(chan struct{})
-	s.enqueue(nil, op{
+	p.enqueue(nil, op{
 		run:    func() { run(); close(done) },
 		refuse: func(err *jsapi.Error) { refuse(err); close(done) },
 	})
 	select {
 	case <-done:
-	case <-s.engine.tasks.Context().Done():
+	case <-p.engine.tasks.Context().Done():
 	}
 }
 
-// quiet reports whether the stream's files are closed, and no client is waiting for an answer.
-func (s *Stream) quiet() bool {
-	s.inbox.mu.Lock()
-	defer s.inbox.mu.Unlock()
-	return !s.inbox.active && s.replica.State() == replica.Idle // the loop may change the second one
+// isIdle reports whether the stream's files are closed, and no client is waiting for an answer.
+func (p *Partition) isIdle() bool {
+	p.inbox.mu.Lock()
+	defer p.inbox.mu.Unlock()
+	return !p.inbox.active && p.replica.State() == replica.Idle // the loop may change the second one
 }
 
-// hear makes the loop check whether a client subscribes to a consumer.
-func (s *Stream) hear(c *Consumer) {
-	s.inbox.mu.Lock()
-	s.inbox.heard = append(s.inbox.heard, c)
-	s.wake()
+// noteInterest makes the loop check whether a client subscribes to a consumer.
+func (p *Partition) noteInterest(c *Consumer) {
+	p.inbox.mu.Lock()
+	p.inbox.interestChanged = append(p.inbox.interestChanged, c)
+	p.wake()
 }
 
-// know makes the stream accept letters to a consumer, or refuse them.
-func (s *Stream) know(c *Consumer, there bool) {
-	in := &s.inbox
+// setKnown makes the stream accept letters to a consumer, or refuse them.
+func (p *Partition) setKnown(c *Consumer, there bool) {
+	in := &p.inbox
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	if in.known == nil {
@@ -481,18 +481,18 @@ func (s *Stream) know(c *Consumer, there bool) {
 	}
 }
 
-// post adds a letter to a consumer to the stream's inbox.
-func (s *Stream) post(kind letterKind, of jsapi.Delivery, consumer []byte, m *wire.Msg, b *sublist.Batch) bool {
-	in := &s.inbox
+// addInput adds a letter to a consumer to the stream's inbox.
+func (p *Partition) addInput(kind inputKind, of jsapi.Delivery, consumer []byte, m *wire.Msg, b *sublist.Batch) bool {
+	in := &p.inbox
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	c := in.known[string(consumer)]
-	if in.closed || c == nil || len(in.text) > lettersBytes {
+	if in.closed || c == nil || len(in.text) > inputBytesMax {
 		return false
 	}
-	in.letters = append(in.letters, letter{
+	in.inputs = append(in.inputs, consumerInput{
 		kind: kind, of: of, consumer: c, subject: in.put(m.Subject), reply: in.put(m.Reply), header: in.put(m.Body[:m.Header]), body: in.put(m.Body[m.Header:]),
 	})
-	in.promise(s, b)
+	in.requestFlush(p, b)
 	return true
 }

@@ -18,49 +18,49 @@ import (
 // the clients that wait for them, and the deliveries of its consumers. It belongs to the stream's loop. When it ends,
 // nothing of it remains.
 type leader struct {
-	stream   *Stream
-	replica  *replica.Replica
-	term     uint64
-	flights  []flight
-	batches  int          // how many of them contain messages
-	stopping func()       // called when no command is pending any more; nil unless the leader is stopping
-	leaving  bool         // another server should lead, so nothing new is accepted
-	over     *jsapi.Error // why nothing can be proposed any more; nil while this server leads
+	stream    *Partition
+	replica   *replica.Replica
+	term      uint64
+	proposals []proposal
+	batches   int          // how many of them contain messages
+	stopping  func()       // called when no command is pending any more; nil unless the leader is stopping
+	leaving   bool         // another server should lead, so nothing new is accepted
+	ended     *jsapi.Error // why nothing can be proposed any more; nil while this server leads
 
 	confirming bool   // the meta group is being asked for the latest revision of the settings
 	confirmed  uint64 // its answer; 0 until there is one
 
-	agenda   agenda[*Consumer]
-	ready    []*Consumer // those that have something to do
-	spare    []*Consumer // memory for the next ones
-	inFlight []*Consumer // those that have messages in flight
-	idle     []*Consumer // those that have been unused for too long
-	making   map[string]*making
+	timers           Heap[*Consumer]
+	ready            []*Consumer // those that have something to do
+	spare            []*Consumer // memory for the next ones
+	inFlight         []*Consumer // those that have messages in flight
+	inactive         []*Consumer // those that have been unused for too long
+	pendingConsumers map[string]*pendingConsumer
 
-	telling   []*Consumer // those that have something to report
+	toReport  []*Consumer // those that have something to report
 	reporting int         // how many reports are pending
 	reportAt  int64
-	delayed   flight // a report, with its command, for which the log had no space
-	confirms  []byte // reply subjects, each preceded by its length
+	delayed   proposal // a report, with its command, for which the log had no space
+	confirms  []byte   // reply subjects, each preceded by its length
 
 	ticking bool  // the log is being told that time has passed
 	tickAt  int64 // not earlier: it has just been told, or had no space
 
-	reached []*sublist.Sub // see reach
+	subs []*sublist.Sub // see reach
 
-	sources      []*sourcing.Source
-	letters      *local.Subscription // for answers to dead letters; nil until there is one
-	inbox        string              // the prefix of its subjects
-	buriers      []*Consumer         // those that use dead letters, updated once a second
-	buriersUntil int64
-	buriedAt     uint64 // the command before the last one that made messages expire
+	sources             []*sourcing.Source
+	deadLetterSub       *local.Subscription // for answers to dead letters; nil until there is one
+	deadLetterInbox     string              // the prefix of its subjects
+	deadLetterConsumers []*Consumer         // those that use dead letters, updated once a second
+	deadLetterUntil     int64
+	deadLetterIndex     uint64 // the command before the last one that made messages expire
 
-	orphans orphans
-	alone   []string // deliver subjects for awaitOrphans
+	orphans        orphans
+	orphanSubjects []string // deliver subjects for awaitOrphans
 }
 
-// flight is a pending command, with the clients that wait for it.
-type flight struct {
+// proposal is a pending command, with the clients that wait for it.
+type proposal struct {
 	at       journal.Position
 	batch    *batch // of messages, if any
 	number   uint64 // of the batch
@@ -72,33 +72,33 @@ type flight struct {
 	after    func()                // see AfterProposed
 }
 
-// lead begins to lead the stream. The replica has applied everything that was committed before.
-func (s *Stream) lead(term uint64) {
-	l := &leader{stream: s, replica: s.replica, term: term}
-	s.leader = l
-	s.dropBatches()
-	now, passing := s.now(), l.endPassing()
-	for _, c := range s.replica.Consumers.ByName {
+// becomeLeader begins to lead the stream. The replica has applied everything that was committed before.
+func (p *Partition) becomeLeader(term uint64) {
+	l := &leader{stream: p, replica: p.replica, term: term}
+	p.leader = l
+	p.dropBatches()
+	now, passing := p.now(), l.endTransient()
+	for _, c := range p.replica.Consumers.ByName {
 		if !passing[c] {
-			l.lead(now, c)
+			l.startConsumer(now, c)
 		}
 	}
-	s.replica.Consumers.Made = l.lead
-	s.replica.Consumers.Aged = l.buryExpired
-	l.reach()
+	p.replica.Consumers.Made = l.startConsumer
+	p.replica.Consumers.Aged = l.deadLetterExpired
+	l.subscribeAPI()
 }
 
-// reach subscribes to the messages of clients to consumers, in a cluster. Only the leader does that, so other servers
+// subscribeAPI subscribes to the messages of clients to consumers, in a cluster. Only the leader does that, so other servers
 // do not receive them.
-func (l *leader) reach() {
+func (l *leader) subscribeAPI() {
 	t, name := l.stream.tenant, l.stream.name
-	if t.engine.shared == nil {
+	if t.engine.cluster == nil {
 		return
 	}
 	subscribe := func(sink sublist.Sink, to string) {
 		for _, subj := range t.engine.addresses(to) {
 			sub := sublist.NewSub(sink, []byte(subj), nil, nil)
-			l.reached = append(l.reached, sub)
+			l.subs = append(l.subs, sub)
 			t.account.Subscribe(sub)
 		}
 	}
@@ -107,64 +107,64 @@ func (l *leader) reach() {
 		subscribe((*flowSink)(t), jsapi.Scoped("$JS.FC."+name+".>", scope))
 	}
 	subscribe((*apiSink)(t), "$JS.API.CONSUMER.MSG.NEXT."+name+".*")
-	if m := l.stream.entry.Load().Config.Mirror; m != nil {
+	if m := l.stream.assignment.Load().Config.Mirror; m != nil {
 		subscribe((*mirrorSink)(l.stream), "$JS.API.DIRECT.GET."+m.Name)
 		subscribe((*mirrorSink)(l.stream), "$JS.API.DIRECT.GET."+m.Name+".>")
 	}
 	t.account.Tell(false)
 }
 
-// recede undoes reach.
-func (l *leader) recede() {
-	if l.reached == nil {
+// unsubscribeAPI undoes reach.
+func (l *leader) unsubscribeAPI() {
+	if l.subs == nil {
 		return
 	}
-	for _, sub := range l.reached {
+	for _, sub := range l.subs {
 		l.stream.tenant.account.Unsubscribe(sub)
 	}
-	l.reached = nil
+	l.subs = nil
 	l.stream.tenant.account.Tell(false)
 }
 
-// follow ends the leader: another server now leads, or none. Clients that are waiting for messages receive reason, and
+// stepDown ends the leader: another server now leads, or none. Clients that are waiting for messages receive reason, and
 // those waiting for a command receive why.
-func (s *Stream) follow(reason string, why *jsapi.Error) {
-	l := s.leader
+func (p *Partition) stepDown(reason string, why *jsapi.Error) {
+	l := p.leader
 	if l == nil {
 		return
 	}
-	l.over = why
-	l.recede()
-	s.replica.Consumers.Made, s.replica.Consumers.Aged = nil, nil
-	if l.letters != nil {
-		l.letters.Unsubscribe()
+	l.ended = why
+	l.unsubscribeAPI()
+	p.replica.Consumers.Made, p.replica.Consumers.Aged = nil, nil
+	if l.deadLetterSub != nil {
+		l.deadLetterSub.Unsubscribe()
 	}
 	for _, c := range l.consumers() {
 		c.end(reason)
 	}
-	l.refuseFlights(why)
+	l.refuseProposals(why)
 	l.endSources()
 	l.orphans.stop()
-	s.leader = nil
-	s.dropBatches()
+	p.leader = nil
+	p.dropBatches()
 	if l.stopping != nil {
 		l.stopping()
 	}
 }
 
-// refuseFlights answers the clients that are waiting for the log. It may or may not still commit their commands.
-func (l *leader) refuseFlights(why *jsapi.Error) {
-	flights := l.flights
-	l.flights, l.batches, l.reporting, l.ticking, l.delayed = nil, 0, 0, false, flight{}
-	for _, f := range flights {
+// refuseProposals answers the clients that are waiting for the log. It may or may not still commit their commands.
+func (l *leader) refuseProposals(why *jsapi.Error) {
+	flights := l.proposals
+	l.proposals, l.batches, l.reporting, l.ticking, l.delayed = nil, 0, 0, false, proposal{}
+	for _, pr := range flights {
 		switch {
-		case f.batch != nil:
-			l.stream.settle(f.batch, f.number)
-			if !l.stream.replicated() { // otherwise the next leader may commit it, and the publisher tries again
-				l.stream.refuseAll(f.batch, why)
+		case pr.batch != nil:
+			l.stream.releaseBatch(pr.batch, pr.number)
+			if !l.stream.Replicated() { // otherwise the next leader may commit it, and the publisher tries again
+				l.stream.refuseAll(pr.batch, why)
 			}
-		case f.then != nil:
-			f.then(stream.Result{Err: why})
+		case pr.then != nil:
+			pr.then(stream.Result{Err: why})
 		}
 	}
 }
@@ -184,20 +184,20 @@ func (l *leader) handOver(transfer func()) {
 	if l.stopping != nil || l.leaving {
 		return
 	}
-	s := l.stream
-	s.subscribe(nil)
+	p := l.stream
+	p.subscribe(nil)
 	l.leaving = true
 	l.stop(func() {
 		transfer()
-		s.engine.tasks.Go("hand over", func(ctx context.Context) {
+		p.engine.tasks.Go("hand over", func(ctx context.Context) {
 			wait := time.NewTimer(handOverMax)
 			defer wait.Stop()
 			select {
 			case <-ctx.Done():
 			case <-wait.C:
-				s.Do(func() {
-					if l.leaving = false; s.leader == l {
-						s.takeSettings()
+				p.Do(func() {
+					if l.leaving = false; p.leader == l {
+						p.applySettings()
 						l.wakeConsumers()
 					}
 				})
@@ -207,7 +207,7 @@ func (l *leader) handOver(transfer func()) {
 }
 
 func (l *leader) stopIfSettled() {
-	if then := l.stopping; then != nil && len(l.flights) == 0 {
+	if then := l.stopping; then != nil && len(l.proposals) == 0 {
 		l.stream.pub.FlushAll()
 		l.stopping = nil
 		then()
@@ -219,7 +219,7 @@ func (l *leader) stopIfSettled() {
 func (l *leader) shutdown() {
 	for _, c := range l.consumers() {
 		c.dispatch.End(consumer.ServerShutdown, (*outlet)(c))
-		l.tell(c)
+		l.markChanged(c)
 	}
 	l.reportNow(l.stream.now())
 }

@@ -41,7 +41,7 @@ func newTester(t *testing.T, fs disk.FS) *tester {
 	return w
 }
 
-func (w *tester) stream(name string) *Stream { return w.engine.tenants["A"].stream([]byte(name)) }
+func (w *tester) stream(name string) *Partition { return w.engine.tenants["A"].partition([]byte(name)) }
 
 // ask sends a request. The responses are sent to the channel.
 func (w *tester) ask(subject, body string) <-chan string {
@@ -81,11 +81,11 @@ func TestLeaderEnds(t *testing.T) {
 	waits := ask("$JS.API.CONSUMER.MSG.NEXT.S.c", "")
 	expect(ask("$JS.API.STREAM.INFO.S", ""), `"last_seq":1`) // the loop has received the previous request
 
-	s := w.stream("S")
-	s.Leads(0)
+	p := w.stream("S")
+	p.Leads(0)
 	expect(waits, "409 Leadership Change")
 	expect(ask("$JS.API.STREAM.INFO.S", ""), `"err_code":10008`)
-	s.Leads(2)
+	p.Leads(2)
 	expect(ask("s", "two"), `"seq":2`)
 	expect(ask("$JS.API.CONSUMER.MSG.NEXT.S.c", ""), "two")
 
@@ -106,14 +106,14 @@ func TestLeaderEnds(t *testing.T) {
 func TestStreamFailsWhileItStops(t *testing.T) {
 	w := newTester(t, disk.NewMem())
 	w.expect(w.ask("$JS.API.STREAM.CREATE.S", `{"name":"S","storage":"memory"}`), `"did_create":true`)
-	s, stopped := w.stream("S"), make(chan string, 1)
-	s.ask(func() {
+	p, stopped := w.stream("S"), make(chan string, 1)
+	p.ask(func() {
 		for _, kind := range []stream.Kind{200, stream.KindNow} { // the first one is from a later version
-			if err := s.leader.propose(stream.Begin(nil, kind, s.now()), func(stream.Result) {}); err != nil {
+			if err := p.leader.propose(stream.Begin(nil, kind, p.now()), func(stream.Result) {}); err != nil {
 				t.Error(err)
 			}
 		}
-		s.leader.stop(func() { stopped <- "stopped" })
+		p.leader.stop(func() { stopped <- "stopped" })
 	}, func(err *jsapi.Error) { t.Error(err) })
 	w.expect(stopped, "stopped")
 }
@@ -123,8 +123,8 @@ func TestStreamFailsWhileItStops(t *testing.T) {
 func TestStreamIsDeletedWhileAConsumerIsMade(t *testing.T) {
 	w := newTester(t, disk.NewMem())
 	w.expect(w.ask("$JS.API.STREAM.CREATE.S", `{"name":"S","storage":"memory"}`), `"did_create":true`)
-	s, begun, busy := w.stream("S"), make(chan struct{}), make(chan struct{})
-	s.enqueue(nil, op{run: func() { close(begun); <-busy }, refuse: func(err *jsapi.Error) { t.Error(err) }})
+	p, begun, busy := w.stream("S"), make(chan struct{}), make(chan struct{})
+	p.enqueue(nil, op{run: func() { close(begun); <-busy }, refuse: func(err *jsapi.Error) { t.Error(err) }})
 	<-begun // otherwise the loop might read the first requests together with this, and create the consumer before the deletion
 	var answers []<-chan string
 	for i := range 3 {
@@ -132,7 +132,7 @@ func TestStreamIsDeletedWhileAConsumerIsMade(t *testing.T) {
 		answers = append(answers, w.ask("$JS.API.CONSUMER.DURABLE.CREATE.S.c", config))
 	}
 	w.expect(w.ask("$JS.API.INFO", ""), `"streams":1`) // the stream's inbox has received the previous requests
-	s.enqueue(nil, op{run: s.delete, refuse: func(err *jsapi.Error) { t.Error(err) }})
+	p.enqueue(nil, op{run: p.delete, refuse: func(err *jsapi.Error) { t.Error(err) }})
 	close(busy)
 	for _, c := range answers {
 		w.expect(c, "stream not found")
@@ -144,13 +144,13 @@ func TestStreamIsDeletedWhileAConsumerIsMade(t *testing.T) {
 func TestLeaderEndsAfterACommit(t *testing.T) {
 	w := newTester(t, disk.NewMem())
 	w.expect(w.ask("$JS.API.STREAM.CREATE.S", `{"name":"S","storage":"memory"}`), `"did_create":true`)
-	s, answer := w.stream("S"), make(chan string, 1)
-	s.ask(func() {
+	p, answer := w.stream("S"), make(chan string, 1)
+	p.ask(func() {
 		then := func(r stream.Result) { answer <- fmt.Sprint("error: ", r.Err) }
-		if err := s.leader.propose(stream.Begin(nil, stream.KindNow, s.now()), then); err != nil {
+		if err := p.leader.propose(stream.Begin(nil, stream.KindNow, p.now()), then); err != nil {
 			t.Error(err)
 		}
-		s.Leads(0)
+		p.Leads(0)
 	}, func(err *jsapi.Error) { t.Error(err) })
 	w.expect(answer, "error: <nil>")
 }
@@ -159,12 +159,12 @@ func TestLeaderEndsAfterACommit(t *testing.T) {
 func TestAppliedCommandsAreForgotten(t *testing.T) {
 	w := newTester(t, disk.NewMem())
 	w.expect(w.ask("$JS.API.STREAM.CREATE.S", `{"name":"S","subjects":["s"],"storage":"memory"}`), `"did_create":true`)
-	s := w.stream("S")
+	p := w.stream("S")
 	for range 3 {
 		w.expect(w.ask("s", "one"), `"seq"`)
 	}
-	s.ask(func() {
-		for _, c := range s.work.commits[:cap(s.work.commits)] {
+	p.ask(func() {
+		for _, c := range p.work.commits[:cap(p.work.commits)] {
 			if c.body != nil {
 				t.Errorf("the loop still has command %d", c.at.Index)
 			}
@@ -187,8 +187,8 @@ func TestStreamFailsAtItsCheckpoint(t *testing.T) {
 		}
 		return nil
 	})
-	s := w.stream("S")
-	s.enqueue(nil, op{run: func() { s.engine.space.checkpoint = 0 }, refuse: func(err *jsapi.Error) { t.Error(err) }})
+	p := w.stream("S")
+	p.enqueue(nil, op{run: func() { p.engine.space.checkpoint = 0 }, refuse: func(err *jsapi.Error) { t.Error(err) }})
 	w.expect(waits, "409 Leadership Change")
 }
 
@@ -197,7 +197,7 @@ func TestStreamFailsAtItsCheckpoint(t *testing.T) {
 func TestPutAwayStreamThatFails(t *testing.T) {
 	w := newTester(t, disk.NewMem())
 	w.expect(w.ask("$JS.API.STREAM.CREATE.S", `{"name":"S"}`), `"did_create":true`)
-	update := *w.stream("S").entry.Load()
+	update := *w.stream("S").assignment.Load()
 	config := *update.Config
 	config.SubjectTransform = &jsapi.SubjectTransform{Source: ">", Destination: "{{unknown()}}"}
 	update.Config = &config // as if a crash had interrupted the update
@@ -205,7 +205,7 @@ func TestPutAwayStreamThatFails(t *testing.T) {
 		t.Fatal(err)
 	}
 	for range 2 {
-		if err := w.engine.putAway(&update); err == nil || strings.Contains(err.Error(), "joined already") {
+		if err := w.engine.checkpointUnused(&update); err == nil || strings.Contains(err.Error(), "joined already") {
 			t.Errorf("putting it away: %v", err)
 		}
 	}

@@ -22,18 +22,18 @@ func (t *tenant) usage() jsapi.Tier { return t.usageOf("") }
 
 // usageOf is usage for the streams of one tier.
 func (t *tenant) usageOf(tier string) (u jsapi.Tier) {
-	for _, s := range t.list() {
-		if tier != "" && jsapi.TierOf(s.entry.Load().Config.Replicas) != tier {
+	for _, p := range t.list() {
+		if tier != "" && jsapi.TierOf(p.assignment.Load().Config.Replicas) != tier {
 			continue
 		}
 		u.Streams++
-		u.Consumers += int(s.used.consumers.Load())
-		config := s.entry.Load().Config
+		u.Consumers += int(p.used.consumers.Load())
+		config := p.assignment.Load().Config
 		used, reserved := &u.Storage, &u.ReservedStorage
 		if config.Storage == jsapi.MemoryStorage {
 			used, reserved = &u.Memory, &u.ReservedMemory
 		}
-		*used += s.used.bytes.Load()
+		*used += p.used.bytes.Load()
 		*reserved += uint64(max(0, config.MaxBytes))
 	}
 	if l := t.limits.Load(); l != nil {
@@ -45,11 +45,11 @@ func (t *tenant) usageOf(tier string) (u jsapi.Tier) {
 // held is the number of message bytes, by type of storage.
 type held [2]atomic.Int64
 
-// measure updates the stream's usage.
-func (s *Stream) measure() {
-	s.holds(s.replica.Store.Held())
-	s.used.last.Store(s.replica.Store.Last())
-	s.used.consumers.Store(int64(s.replica.Consumers.Count()))
+// updateUsage updates the stream's usage.
+func (p *Partition) updateUsage() {
+	p.setUsage(p.replica.Store.Held())
+	p.used.last.Store(p.replica.Store.Last())
+	p.used.consumers.Store(int64(p.replica.Consumers.Count()))
 }
 
 // heldLike is the number of bytes that count towards the same limit as those of a stream with that configuration.
@@ -64,18 +64,18 @@ func (t *tenant) heldLike(config *jsapi.StreamConfig, limits *jsapi.AccountLimit
 	return int64(u.Storage)
 }
 
-func (s *Stream) holds(msgs, bytes uint64) {
-	s.used.msgs.Store(msgs)
-	if more := int64(bytes - s.used.bytes.Swap(bytes)); more != 0 {
-		kind := s.entry.Load().Config.Storage
-		s.tenant.held[kind].Add(more)
-		s.engine.held[kind].Add(more)
+func (p *Partition) setUsage(msgs, bytes uint64) {
+	p.used.msgs.Store(msgs)
+	if more := int64(bytes - p.used.bytes.Swap(bytes)); more != 0 {
+		kind := p.assignment.Load().Config.Storage
+		p.tenant.held[kind].Add(more)
+		p.engine.held[kind].Add(more)
 	}
 }
 
-// crowded returns the reason why there is no room for messages in one type of storage: all streams together are over
+// checkRoom returns the reason why there is no room for messages in one type of storage: all streams together are over
 // their limit.
-func (e *Engine) crowded(kind jsapi.Storage) *jsapi.Error {
+func (e *Engine) checkRoom(kind jsapi.Storage) *jsapi.Error {
 	limits := e.limits.Load()
 	most := limits.MaxStorage
 	if kind == jsapi.MemoryStorage {
@@ -87,10 +87,10 @@ func (e *Engine) crowded(kind jsapi.Storage) *jsapi.Error {
 	return nil
 }
 
-// share is how many bytes the stream may have without counting on the other streams of the account to shrink; near is
+// allowance is how many bytes the stream may have without counting on the other streams of the account to shrink; near is
 // false while the stream is far from that.
-func (s *Stream) share() (most uint64, near bool) {
-	config, all := s.entry.Load().Config, s.tenant.limits.Load()
+func (p *Partition) allowance() (most uint64, near bool) {
+	config, all := p.assignment.Load().Config, p.tenant.limits.Load()
 	limits, kind := all.For(config.Replicas), config.Storage
 	mine := limits.MaxStorage
 	if kind == jsapi.MemoryStorage {
@@ -99,24 +99,24 @@ func (s *Stream) share() (most uint64, near bool) {
 	if mine < 0 {
 		return 0, false
 	}
-	left := mine - s.tenant.heldLike(config, all)
-	if left > 2*s.engine.o.BufferedBytes { // more than can be pending
+	left := mine - p.tenant.heldLike(config, all)
+	if left > 2*p.engine.o.BufferedBytes { // more than can be pending
 		return 0, false
 	}
-	return uint64(max(0, left+int64(s.used.bytes.Load()))), true
+	return uint64(max(0, left+int64(p.used.bytes.Load()))), true
 }
 
 // reclaim makes streams write checkpoints, at most once a second: only then are the files of deleted messages removed.
 func (e *Engine) reclaim() {
-	now, last := e.clock.now(), e.reclaimed.Load()
+	now, last := e.clock.Now(), e.reclaimed.Load()
 	if now < last+int64(time.Second) || !e.reclaimed.CompareAndSwap(last, now) {
 		return
 	}
 	e.mu.RLock()
 	defer e.mu.RUnlock()
-	for _, s := range e.byID {
-		if s.asleep.Load() == nil { // idle streams have already written theirs
-			s.enqueue(nil, op{run: s.replica.Checkpoint, refuse: func(*jsapi.Error) {}, look: true, anywhere: true})
+	for _, p := range e.byID {
+		if p.idleDetail.Load() == nil { // idle streams have already written theirs
+			p.enqueue(nil, op{run: p.replica.Checkpoint, refuse: func(*jsapi.Error) {}, passive: true, anywhere: true})
 		}
 	}
 }

@@ -18,18 +18,18 @@ import (
 // not become the leader send them again, marked, and the leader drops those that it has already received.
 
 const (
-	turnLook = 10 * time.Millisecond
-	newFor   = 2 * leaderWait // for that long after an election, calls may be repeated
+	turnLook     = 10 * time.Millisecond
+	resendWindow = 2 * leaderWait // for that long after an election, calls may be repeated
 )
 
-// hdrAgain marks a repeated call, and says how often it was repeated: the leader may change once more.
+// hdrResent marks a repeated call, and says how often it was repeated: the leader may change once more.
 const (
-	hdrAgain = "Dunlin-Again"
-	againMax = 3
+	hdrResent = "Dunlin-Again"
+	resendMax = 3
 )
 
-// repeatable are the calls that may be executed twice: the last leader may have done so before it ended.
-var repeatable = map[jsapi.Call]bool{
+// idempotent are the calls that may be executed twice: the last leader may have done so before it ended.
+var idempotent = map[jsapi.Call]bool{
 	jsapi.StreamInfoCall: true, jsapi.MsgGet: true, jsapi.ConsumerInfoCall: true, jsapi.ConsumerNames: true, jsapi.ConsumerList: true,
 	jsapi.AccountInfo: true, jsapi.StreamNames: true, jsapi.StreamList: true,
 }
@@ -44,62 +44,62 @@ func waits(to *jsapi.Address, reply int, header []byte) bool {
 	return reply > 0 && ofStream(to) && wire.Field(header, hdrRevision) == nil
 }
 
-// keep keeps a call about a stream whose leader is changing.
-func (t *tenant) keep(to *jsapi.Address, m *wire.Msg, b *sublist.Batch) bool {
+// holdForLeader keeps a call about a stream whose leader is changing.
+func (t *tenant) holdForLeader(to *jsapi.Address, m *wire.Msg, b *sublist.Batch) bool {
 	header := m.Body[:m.Header]
 	if !waits(to, len(m.Reply), header) {
 		return false
 	}
-	s := t.stream([]byte(to.Stream))
-	if s == nil || s.log.Load() == nil {
+	p := t.partition([]byte(to.Stream))
+	if p == nil || p.log.Load() == nil {
 		return false
 	}
 	who := b.Origin
 	last := false
 	switch _, server := who.(sublist.PeerSink); {
-	case s.ledLast(), repeatable[to.Call] && wire.Field(header, hdrAgain) == nil:
-		if s.elsewhere() && !s.log.Load().Between() {
+	case p.LedLast(), idempotent[to.Call] && wire.Field(header, hdrResent) == nil:
+		if p.LedElsewhere() && !p.log.Load().Between() {
 			return false // that leader has received the call, too
 		}
-		last = !repeatable[to.Call]
-	case s.elsewhere(), server && wire.Field(header, hdrAgain) == nil:
+		last = !idempotent[to.Call]
+	case p.LedElsewhere(), server && wire.Field(header, hdrResent) == nil:
 		return false
 	}
 	return t.client.Take(func(m *local.Msg) {
 		r := &request{tenant: t, to: to, who: who, msg: m}
 		r.again, r.last = r.start, last
-		if !t.enter() {
+		if !t.admit() {
 			r.fail(jsapi.ErrClusterNotAvail)
 			return
 		}
-		r.awaitTurn(s)
+		r.awaitTurn(p)
 	}, m)
 }
 
-// ledLast reports whether this server was the last one to lead the stream before the current or the next leader.
-func (s *Stream) ledLast() bool {
-	led := s.ledIn.Load()
-	return led > 0 && s.log.Load().Term() <= led+1
+// LedLast reports whether this server was the last one to lead the stream before the current or the next leader.
+func (p *Partition) LedLast() bool {
+	led := p.ledIn.Load()
+	return led > 0 && p.log.Load().Term() <= led+1
 }
 
-// elsewhere reports whether another server leads a replicated stream, as far as this server knows.
-func (s *Stream) elsewhere() bool {
-	at := s.entry.Load().locate()[s.log.Load().Leader()]
-	return at != 0 && at != s.engine.shared.self && s.engine.up(at)
+// LedElsewhere reports whether another server leads a replicated stream, as far as this server knows.
+func (p *Partition) LedElsewhere() bool {
+	at := p.assignment.Load().Locations()[p.log.Load().Leader()]
+	return at != 0 && at != p.engine.cluster.self && p.engine.up(at)
 }
 
 // declined handles a call that the loop of a stream has refused to execute.
-func (r *request) declined(s *Stream, why *jsapi.Error) {
-	if why != jsapi.ErrClusterNotAvail || s.ended != nil || s.log.Load() == nil || !waits(r.to, len(r.msg.Reply), r.msg.Header) {
+func (r *request) declined(p *Partition, why *jsapi.Error) {
+	if why != jsapi.ErrClusterNotAvail || p.ended != nil || p.log.Load() == nil || !waits(r.to, len(r.msg.Reply), r.msg.Header) {
 		r.fail(why)
 		return
 	}
 	r.loop = nil
-	r.awaitTurn(s) // this server is handing over
+	r.awaitTurn(p) // this server is handing over
 }
 
 // awaitTurn executes the call when this server leads the stream, or sends it again when another one does.
-func (r *request) awaitTurn(s *Stream) {
+func (r *request) awaitTurn(p *Partition) {
 	if r.until.IsZero() {
 		r.until = time.Now().Add(leaderWait)
 	}
@@ -115,13 +115,13 @@ func (r *request) awaitTurn(s *Stream) {
 				return
 			case <-look.C:
 			}
-			elsewhere, here := s.elsewhere(), s.leads.Load()
+			elsewhere, here := p.LedElsewhere(), p.leads.Load()
 			switch {
-			case r.last && (here || elsewhere && !s.ledLast()): // the leader in between has handled the call
+			case r.last && (here || elsewhere && !p.LedLast()): // the leader in between has handled the call
 				r.tenant.api.open.Add(-1)
 				return
 			case elsewhere:
-				r.sendAgain()
+				r.resend()
 				return
 			case here:
 				r.again()
@@ -131,11 +131,11 @@ func (r *request) awaitTurn(s *Stream) {
 	})
 }
 
-func (r *request) sendAgain() {
+func (r *request) resend() {
 	r.tenant.api.open.Add(-1)
-	times, _ := strconv.Atoi(string(wire.Field(r.msg.Header, hdrAgain))) // 0 if there is none
-	if times < againMax {
-		r.tenant.client.Request(r.msg.Subject, r.msg.Reply, wire.SetField(nil, r.msg.Header, hdrAgain, strconv.AppendInt(nil, int64(times+1), 10)), r.msg.Payload)
+	times, _ := strconv.Atoi(string(wire.Field(r.msg.Header, hdrResent))) // 0 if there is none
+	if times < resendMax {
+		r.tenant.client.Request(r.msg.Subject, r.msg.Reply, wire.SetField(nil, r.msg.Header, hdrResent, strconv.AppendInt(nil, int64(times+1), 10)), r.msg.Payload)
 	}
 }
 
@@ -163,11 +163,11 @@ func (c *arrivedCalls) clear() {
 // use the same reply subject for several calls, so a second call from the client counts as a repetition only once, and
 // only if the call must not be executed twice.
 func (c *arrivedCalls) repeats(since int64, call jsapi.Call, m *local.Msg) bool {
-	if m.Reply == "" || time.Since(time.Unix(0, since)) > newFor {
+	if m.Reply == "" || time.Since(time.Unix(0, since)) > resendWindow {
 		c.clear()
 		return false
 	}
-	key, again := maphash.Comparable(arrivedSeed, [2]string{m.Subject, m.Reply}), wire.Field(m.Header, hdrAgain) != nil
+	key, again := maphash.Comparable(arrivedSeed, [2]string{m.Subject, m.Reply}), wire.Field(m.Header, hdrResent) != nil
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.list == nil {
@@ -180,5 +180,5 @@ func (c *arrivedCalls) repeats(since int64, call jsapi.Call, m *local.Msg) bool 
 	if again {
 		return had
 	}
-	return old.again && !old.first && !repeatable[call]
+	return old.again && !old.first && !idempotent[call]
 }

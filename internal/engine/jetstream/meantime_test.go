@@ -28,7 +28,7 @@ func TestRepeatedCalls(t *testing.T) {
 		for _, from := range tt.come {
 			m := &local.Msg{Subject: "call", Reply: "reply"}
 			if from == 's' {
-				m.Header = []byte("NATS/1.0\r\n" + hdrAgain + ": 1\r\n\r\n")
+				m.Header = []byte("NATS/1.0\r\n" + hdrResent + ": 1\r\n\r\n")
 			}
 			if arrived.repeats(time.Now().UnixNano(), tt.call, m) {
 				made.WriteByte('-')

@@ -16,9 +16,9 @@ const (
 	heardWithin   = 2 * time.Second // since a current replica was last heard from
 )
 
-// tendMembers takes the next step towards giving a group the wanted replicas. This server leads the group. It reports
+// reconcileMembers takes the next step towards giving a group the wanted replicas. This server leads the group. It reports
 // whether there is nothing left to do.
-func (s *Stream) tendMembers(log *consensus.Log, want []copyOf) (done bool, err error) {
+func (p *Partition) reconcileMembers(log *consensus.Log, want []ReplicaRef) (done bool, err error) {
 	status := log.Status()
 	list := make([]placement.Replica, len(want))
 	servers := map[consensus.Node]consensus.Node{}
@@ -36,9 +36,9 @@ func (s *Stream) tendMembers(log *consensus.Log, want []copyOf) (done bool, err 
 	step := placement.Next(list, members, uint64(status.Leader))
 	switch {
 	case step.HandOver != 0:
-		s.Do(func() {
-			if s.leader != nil {
-				s.leader.handOver(func() { log.HandOverTo(consensus.Node(step.HandOver)) })
+		p.Do(func() {
+			if p.leader != nil {
+				p.leader.handOver(func() { log.HandOverTo(consensus.Node(step.HandOver)) })
 			}
 		})
 	case !step.Done():
@@ -52,8 +52,8 @@ func (s *Stream) tendMembers(log *consensus.Log, want []copyOf) (done bool, err 
 
 // onlyVote reports whether the voters are exactly the wanted replicas. Until then, the only copy of the data may be on
 // replicas that are leaving.
-func onlyVote(voters []consensus.Node, want []copyOf) bool {
-	return len(voters) == len(want) && !slices.ContainsFunc(want, func(c copyOf) bool { return !slices.Contains(voters, c.Number) })
+func onlyVote(voters []consensus.Node, want []ReplicaRef) bool {
+	return len(voters) == len(want) && !slices.ContainsFunc(want, func(c ReplicaRef) bool { return !slices.Contains(voters, c.Number) })
 }
 
 // current reports whether a replica could vote without delaying the others.
@@ -68,10 +68,10 @@ func nodes(numbers []uint64) (list []consensus.Node) {
 	return list
 }
 
-// locate returns the servers of the stream's replicas.
-func (e *entry) locate() map[consensus.Node]consensus.Node {
+// Locations returns the servers of the stream's replicas.
+func (a *Assignment) Locations() map[consensus.Node]consensus.Node {
 	servers := map[consensus.Node]consensus.Node{}
-	for _, list := range [...][]copyOf{e.Founders, e.Leaving, e.Replicas} {
+	for _, list := range [...][]ReplicaRef{a.InitialVoters, a.Leaving, a.Replicas} {
 		for _, c := range list {
 			servers[c.Number] = c.Server
 		}
@@ -79,70 +79,70 @@ func (e *entry) locate() map[consensus.Node]consensus.Node {
 	return servers
 }
 
-// tendStreams changes the members of the groups that this server leads, if the roster wants different ones.
-func (m *meta) tendStreams(ctx context.Context) {
-	e := m.engine
-	var changing []*Stream
+// reconcileMembers changes the members of the groups that this server leads, if the roster wants different ones.
+func (g *Group) reconcileMembers(ctx context.Context) {
+	e := g.engine
+	var changing []*Partition
 	e.mu.RLock()
-	for _, s := range e.byID {
-		if s.leads.Load() && s.replicated() && s.settledAt.Load() != s.entry.Load().Revision+1 {
-			changing = append(changing, s)
+	for _, p := range e.byID {
+		if p.leads.Load() && p.Replicated() && p.settledAt.Load() != p.assignment.Load().Revision+1 {
+			changing = append(changing, p)
 		}
 	}
 	e.mu.RUnlock()
 	silent := false // most servers cannot be reached
-	for _, s := range changing {
-		entry := s.entry.Load()
-		done, err := s.tendMembers(s.log.Load(), entry.Replicas)
+	for _, p := range changing {
+		a := p.assignment.Load()
+		done, err := p.reconcileMembers(p.log.Load(), a.Replicas)
 		if err != nil || !done {
 			continue // it is tried again soon
 		}
-		if len(entry.Leaving) > 0 || entry.Move != nil {
+		if len(a.Leaving) > 0 || a.Move != nil {
 			if silent { // the others would only have to wait, too
 				continue
 			}
-			if err := m.give(ctx, &order{Settled: &settled{entry.ID, entry.Revision}}); err != nil {
-				silent = errors.Is(err, errNoMajority)
+			if err := g.Propose(ctx, &Command{Settled: &Settled{a.ID, a.Revision}}); err != nil {
+				silent = errors.Is(err, ErrNoQuorum)
 				continue
 			}
 		}
-		s.settledAt.Store(entry.Revision + 1)
+		p.settledAt.Store(a.Revision + 1)
 	}
 }
 
 // awayMax is how long a server may be down before another one votes instead.
 const awayMax = time.Minute
 
-// tendServers makes all servers of the roster that are up members of the meta group, and chooses the voters among them.
-func (m *meta) tendServers() {
-	status := m.log.Status()
+// reconcileVoters makes all servers of the roster that are up members of the meta group, and chooses the voters among them.
+func (g *Group) reconcileVoters() {
+	status := g.log.Status()
 	if !status.Settled {
 		return
 	}
 	here := map[consensus.Node]bool{}
-	for _, p := range m.engine.present() {
-		here[p.Node] = p.Meta == m.id
+	for _, p := range g.engine.present() {
+		here[p.Node] = p.Meta == g.id
 	}
 	var change consensus.Change
-	for _, s := range m.servers() {
+	for _, s := range g.Servers() {
 		if here[s.Node] && !status.Members.Has(s.Node) {
 			change.Learn = append(change.Learn, s.Node)
 		}
 	}
 	if change.Learn != nil {
-		_ = m.log.Change(change) // it is tried again soon
+		_ = g.log.Change(change) // it is tried again soon
 		return
 	}
 	var deciders []placement.Decider
 	var members []placement.Member
 	for _, r := range status.Replicas {
-		if _, known := m.heard[r.Replica]; here[r.Replica] || !known {
-			m.heard[r.Replica] = time.Now()
+		if _, known := g.lastSeen[r.Replica]; here[r.Replica] || !known {
+			g.lastSeen[r.Replica] = time.Now()
 		}
 		n, voter := uint64(r.Replica), !r.Learner
-		if !m.removed(r.Replica) {
-			d := placement.Decider{Number: n, Voter: voter, Current: current(r), Away: time.Since(m.heard[r.Replica]) > awayMax}
-			if s := m.server(r.Replica); s != nil { // otherwise it has never been up
+		if !g.IsRemoved(r.Replica) {
+			d := placement.Decider{Number: n, Voter: voter, Current: current(r), Away: time.Since(g.lastSeen[r.Replica]) > awayMax}
+			if s := g.Server(r.Replica); s != nil { // otherwise it has never been up
 				d.Cluster = s.Cluster
 			}
 			deciders = append(deciders, d)
@@ -151,7 +151,7 @@ func (m *meta) tendServers() {
 	}
 	voters := placement.Voters(deciders)
 	members = slices.DeleteFunc(members, func(d placement.Member) bool { // those that are learners remain learners
-		return !d.Voter && !slices.Contains(voters, d.Number) && !m.removed(consensus.Node(d.Number))
+		return !d.Voter && !slices.Contains(voters, d.Number) && !g.IsRemoved(consensus.Node(d.Number))
 	})
 	var want []placement.Replica
 	for _, n := range voters {
@@ -159,17 +159,17 @@ func (m *meta) tendServers() {
 	}
 	switch step := placement.Next(want, members, uint64(status.Leader)); {
 	case step.HandOver != 0:
-		m.log.HandOverTo(consensus.Node(step.HandOver))
+		g.log.HandOverTo(consensus.Node(step.HandOver))
 	case !step.Done():
-		_ = m.log.Change(changeOf(step))
+		_ = g.log.Change(changeOf(step))
 	}
 }
 
-// removed reports whether a server must not come back.
-func (m *meta) removed(node consensus.Node) bool {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.roster.Removed[node]
+// IsRemoved reports whether a server must not come back.
+func (g *Group) IsRemoved(node consensus.Node) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.state.Removed[node]
 }
 
 // changeOf converts a step into a change of the group.

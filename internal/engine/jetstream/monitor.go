@@ -38,7 +38,7 @@ func (e *Engine) Has(account, stream string) bool {
 	e.mu.RLock()
 	t := e.tenants[account]
 	e.mu.RUnlock()
-	return t != nil && t.stream([]byte(stream)) != nil
+	return t != nil && t.partition([]byte(stream)) != nil
 }
 
 // Last is the sequence of a stream's newest message, 0 if there has been none. Only a stream without other replicas
@@ -50,11 +50,11 @@ func (e *Engine) Last(account, stream string) (seq uint64, ok bool) {
 	if t == nil {
 		return 0, false
 	}
-	s := t.stream([]byte(stream))
-	if s == nil || s.replicated() || !s.leads.Load() || s.fault.Load() != nil {
+	p := t.partition([]byte(stream))
+	if p == nil || p.Replicated() || !p.leads.Load() || p.fault.Load() != nil {
 		return 0, false
 	}
-	return s.used.last.Load(), true
+	return p.used.last.Load(), true
 }
 
 // Varz returns the part of /varz about streams.
@@ -67,10 +67,10 @@ func (e *Engine) Varz() sysapi.JetStreamVarz {
 // Leads counts the replicated streams that this server leads, and the streams whose only replica is here.
 func (e *Engine) Leads() (replicated, single int) {
 	for _, t := range e.enabled() {
-		for _, s := range t.list() {
-			if s.log.Load() == nil || len(s.entry.Load().Replicas) == 1 {
+		for _, p := range t.list() {
+			if p.log.Load() == nil || len(p.assignment.Load().Replicas) == 1 {
 				single++
-			} else if s.leads.Load() {
+			} else if p.leads.Load() {
 				replicated++
 			}
 		}
@@ -103,27 +103,27 @@ func (e *Engine) Jsz(q *sysapi.JszQuery, into *sysapi.Jsz) {
 		into.API.Errors += t.api.errors.Load()
 		into.Streams += u.Streams
 		into.Consumers += u.Consumers
-		for _, s := range t.list() {
-			into.Messages += s.used.msgs.Load()
-			into.Bytes += s.used.bytes.Load()
-			if s.fault.Load() != nil {
+		for _, p := range t.list() {
+			into.Messages += p.used.msgs.Load()
+			into.Bytes += p.used.bytes.Load()
+			if p.fault.Load() != nil {
 				into.Stopped++
 			}
-			if log := s.log.Load(); log != nil {
+			if log := p.log.Load(); log != nil {
 				into.HAAssets++
-				if !e.led(log, s.entry.Load().locate()) {
+				if !e.led(log, p.assignment.Load().Locations()) {
 					into.Leaderless++
 				}
 			}
-			if q.Raft && s.leads.Load() {
+			if q.Raft && p.leads.Load() {
 				into.StreamsLeader++
-				into.ConsumersLeader += int(s.used.consumers.Load())
+				into.ConsumersLeader += int(p.used.consumers.Load())
 			}
 		}
 	}
 	into.LeaderChanges = e.takenOver.Load()
-	if m := e.meta(); m != nil {
-		into.Meta = m.describe()
+	if g := e.group(); g != nil {
+		into.Meta = g.Describe()
 		into.HAAssets++
 	}
 	if err := e.Refusing(); err != nil {
@@ -164,17 +164,17 @@ func (t *tenant) detail(q *sysapi.JszQuery, most int) *sysapi.JszAccount {
 		return a
 	}
 	list := t.list()
-	slices.SortFunc(list, func(a, b *Stream) int { return strings.Compare(a.name, b.name) })
-	for _, s := range list {
+	slices.SortFunc(list, func(a, b *Partition) int { return strings.Compare(a.name, b.name) })
+	for _, p := range list {
 		if len(a.Streams) >= most {
 			break
 		}
-		if q.Led && !s.leads.Load() {
+		if q.Led && !p.leads.Load() {
 			continue
 		}
-		d := part(s.look(), q)
-		d.Refused = s.refused.Load()
-		if c := s.cluster(); c != nil { // it can change while the stream is idle
+		d := part(p.Detail(), q)
+		d.Refused = p.refused.Load()
+		if c := p.ClusterInfo(); c != nil { // it can change while the stream is idle
 			d.Cluster = c
 		}
 		if q.Raft && d.Cluster != nil {
@@ -188,34 +188,34 @@ func (t *tenant) detail(q *sysapi.JszQuery, most int) *sysapi.JszAccount {
 	return a
 }
 
-// look returns the state of a stream. It does not wake an idle one.
-func (s *Stream) look() *sysapi.JszStream {
-	if d := s.asleep.Load(); d != nil {
+// Detail returns the state of a stream. It does not wake an idle one.
+func (p *Partition) Detail() *sysapi.JszStream {
+	if d := p.idleDetail.Load(); d != nil {
 		return d
 	}
 	answer := make(chan *sysapi.JszStream, 1)
-	s.enqueue(nil, op{look: true, anywhere: true, run: func() { answer <- s.detail() }, refuse: func(err *jsapi.Error) {
-		answer <- &sysapi.JszStream{Name: s.name, Created: s.entry.Load().Created, Config: s.entry.Load().Config, Stopped: err.Error()}
+	p.enqueue(nil, op{passive: true, anywhere: true, run: func() { answer <- p.detail() }, refuse: func(err *jsapi.Error) {
+		answer <- &sysapi.JszStream{Name: p.name, Created: p.assignment.Load().Created, Config: p.assignment.Load().Config, Stopped: err.Error()}
 	}})
 	select {
 	case d := <-answer:
 		return d
-	case <-s.engine.tasks.Context().Done():
-		return &sysapi.JszStream{Name: s.name, Stopped: errStopping.Error()}
+	case <-p.engine.tasks.Context().Done():
+		return &sysapi.JszStream{Name: p.name, Stopped: errStopping.Error()}
 	}
 }
 
 // detail returns everything that monitoring may show about a stream. It runs in the loop.
-func (s *Stream) detail() *sysapi.JszStream {
-	i := s.info(false)
+func (p *Partition) detail() *sysapi.JszStream {
+	i := p.info(false)
 	d := &sysapi.JszStream{
-		Name: s.name, Created: i.Created, Cluster: &jsapi.ClusterInfo{Leader: s.engine.o.Server}, Config: s.entry.Load().Config,
+		Name: p.name, Created: i.Created, Cluster: &jsapi.ClusterInfo{Leader: p.engine.o.Server}, Config: p.assignment.Load().Config,
 		State: i.State, Mirror: i.Mirror, Sources: i.Sources,
 	}
-	if s.leader == nil { // only the leader knows the state of the consumers
+	if p.leader == nil { // only the leader knows the state of the consumers
 		return d
 	}
-	for _, c := range s.leader.consumers() {
+	for _, c := range p.leader.consumers() {
 		ci := c.info(false)
 		if c.Saved.Config.Direct {
 			d.DirectConsumers = append(d.DirectConsumers, ci)
@@ -267,24 +267,24 @@ func (e *Engine) Health(account, stream, consumer string) *sysapi.HealthFault {
 	}
 	list := t.list()
 	if stream != "" {
-		s := t.stream([]byte(stream))
-		if s == nil {
+		p := t.partition([]byte(stream))
+		if p == nil {
 			return &sysapi.HealthFault{Type: sysapi.HealthStream, Account: account, Stream: stream, Missing: true,
 				Error: fmt.Sprintf("JetStream stream %q not found on account %q", stream, account)}
 		}
-		list = []*Stream{s}
+		list = []*Partition{p}
 	}
-	for _, s := range list {
-		if why := s.fault.Load(); why != nil {
-			return &sysapi.HealthFault{Type: sysapi.HealthStream, Account: account, Stream: s.name,
-				Error: fmt.Sprintf("JetStream stream %q of account %q is stopped: %s", s.name, account, why.Description)}
+	for _, p := range list {
+		if why := p.fault.Load(); why != nil {
+			return &sysapi.HealthFault{Type: sysapi.HealthStream, Account: account, Stream: p.name,
+				Error: fmt.Sprintf("JetStream stream %q of account %q is stopped: %s", p.name, account, why.Description)}
 		}
 	}
-	if consumer != "" && !list[0].has(consumer) {
+	if consumer != "" && !list[0].HasConsumer(consumer) {
 		return &sysapi.HealthFault{Type: sysapi.HealthConsumer, Account: account, Stream: stream, Consumer: consumer, Missing: true,
 			Error: fmt.Sprintf("JetStream consumer %q not found for stream %q on account %q", consumer, stream, account)}
 	}
-	if slices.ContainsFunc(list, func(s *Stream) bool { return s.replica.Durable() }) {
+	if slices.ContainsFunc(list, func(p *Partition) bool { return p.replica.Durable() }) {
 		return e.refusingFault()
 	}
 	return nil
@@ -297,9 +297,9 @@ func (e *Engine) refusingFault() *sysapi.HealthFault {
 	return nil
 }
 
-// has reports whether clients can use a consumer.
-func (s *Stream) has(consumer string) bool {
-	s.inbox.mu.Lock()
-	defer s.inbox.mu.Unlock()
-	return s.inbox.known[consumer] != nil
+// HasConsumer reports whether clients can use a consumer.
+func (p *Partition) HasConsumer(consumer string) bool {
+	p.inbox.mu.Lock()
+	defer p.inbox.mu.Unlock()
+	return p.inbox.known[consumer] != nil
 }

@@ -15,7 +15,7 @@ func TestCopiesYieldToPublishers(t *testing.T) {
 		want         time.Duration
 	}{
 		{"somebody publishes", 3 * time.Millisecond, 2 * time.Millisecond, 0, 100, 2, 5 * time.Millisecond},
-		{"the disk is slow", 30 * time.Millisecond, 20 * time.Millisecond, 0, 100, 2, paceRest},
+		{"the disk is slow", 30 * time.Millisecond, 20 * time.Millisecond, 0, 100, 2, pauseMax},
 		{"nobody waits for this piece", 3 * time.Millisecond, 2 * time.Millisecond, 500 * time.Millisecond, 100, 0, 5 * time.Millisecond},
 		{"nobody publishes", 3 * time.Millisecond, 2 * time.Millisecond, 2 * time.Second, 100, 0, 0},
 		{"more is published than sent", 3 * time.Millisecond, 2 * time.Millisecond, 0, 100, 51, 0},
@@ -23,10 +23,10 @@ func TestCopiesYieldToPublishers(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				syncs, total := int64(1000), 1000*time.Hour
-				p := newPace(func() (int64, time.Duration) { return syncs, total })
+				p := newPacer(func() (int64, time.Duration) { return syncs, total })
 				rest := func(next, last uint64) time.Duration {
 					began := time.Now()
-					if err := p.rest(t.Context(), next, last); err != nil {
+					if err := p.wait(t.Context(), next, last); err != nil {
 						t.Fatal(err)
 					}
 					return time.Since(began)

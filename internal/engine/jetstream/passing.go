@@ -9,33 +9,33 @@ import (
 	"dunlin/internal/proto/jsapi"
 )
 
-// passing reports whether a consumer ends with the server that leads it: its state is in memory, and its client knows
+// isTransient reports whether a consumer ends with the server that leads it: its state is in memory, and its client knows
 // how far it has read, and creates another one. Ordered consumers are of this kind, including those of key-value
 // watchers. Their deliveries do not have to be recorded in the log.
-func passing(c *jsapi.ConsumerConfig) bool {
+func isTransient(c *jsapi.ConsumerConfig) bool {
 	return c.MemoryStorage && c.AckPolicy == jsapi.AckNone && c.Durable == ""
 }
 
-// passes reports whether deliveries of a consumer need not be recorded in the log.
-func (c *Consumer) passes() bool { return c.leader.kindFor(c.Saved.Config) == journal.Passing }
+// isTransient reports whether deliveries of a consumer need not be recorded in the log.
+func (c *Consumer) isTransient() bool { return c.leader.kindFor(c.Saved.Config) == journal.Passing }
 
 // kindFor is how to write a change of a consumer to the log: if the consumer ends with the server and no message is
 // kept for it, the change need not be synced.
 func (l *leader) kindFor(c *jsapi.ConsumerConfig) journal.Kind {
-	if passing(c) && l.replica.Machine.Config().Retention == jsapi.RetainLimits {
+	if isTransient(c) && l.replica.Machine.Config().Retention == jsapi.RetainLimits {
 		return journal.Passing
 	}
 	return journal.Control
 }
 
-// endPassing proposes the end of the consumers that ended with the last leader, and returns them. This is the first
+// endTransient proposes the end of the consumers that ended with the last leader, and returns them. This is the first
 // command of the term. Otherwise, the next replay would restore them, and messages that this server never stored would
 // be kept for them.
-func (l *leader) endPassing() map[*replica.Consumer]bool {
+func (l *leader) endTransient() map[*replica.Consumer]bool {
 	command, kind := replica.ConsumerCommand(l.stream.now()), journal.Passing
 	ended := map[*replica.Consumer]bool{}
 	for _, c := range l.replica.Consumers.ByName {
-		if !passing(c.Saved.Config) {
+		if !isTransient(c.Saved.Config) {
 			continue
 		}
 		ended[c] = true
@@ -47,7 +47,7 @@ func (l *leader) endPassing() map[*replica.Consumer]bool {
 	}
 	for c := range ended {
 		if config := c.Saved.Config; config.Heartbeat > 0 && config.DeliverSubject != "" {
-			l.alone = append(l.alone, config.DeliverSubject)
+			l.orphanSubjects = append(l.orphanSubjects, config.DeliverSubject)
 		}
 	}
 	return ended
@@ -60,20 +60,20 @@ type orphans map[string]*account.Watch
 // awaitOrphans watches for these clients. When one is back, it is told that it has missed messages: otherwise it would
 // wait for several missing heartbeats before it creates another consumer.
 func (l *leader) awaitOrphans() {
-	if len(l.alone) > 0 {
+	if len(l.orphanSubjects) > 0 {
 		l.orphans = orphans{}
 	}
-	for _, to := range l.alone {
+	for _, to := range l.orphanSubjects {
 		l.orphans[to] = l.stream.tenant.account.Watch(to, func() {
 			l.stream.enqueue(nil, op{run: func() { l.notifyMissed(to) }, refuse: func(*jsapi.Error) {}})
 		})
 	}
-	l.alone = nil
+	l.orphanSubjects = nil
 }
 
-// tellOrphans notifies the clients that are still subscribed. The others are notified when they subscribe again.
-func (l *leader) tellOrphans() {
-	alone := l.alone
+// notifyOrphans notifies the clients that are still subscribed. The others are notified when they subscribe again.
+func (l *leader) notifyOrphans() {
+	alone := l.orphanSubjects
 	l.awaitOrphans()
 	for _, to := range alone {
 		l.notifyMissed(to)

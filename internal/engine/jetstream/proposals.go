@@ -39,10 +39,10 @@ func (l *leader) tick(now int64) {
 // copied from another stream; nil if it can.
 func (l *leader) noSpace() *jsapi.Error {
 	e := l.stream.engine
-	if why := e.crowded(l.replica.Machine.Config().Storage); why != nil {
+	if why := e.checkRoom(l.replica.Machine.Config().Storage); why != nil {
 		return why
 	}
-	if l.replica.Durable() && (e.diskFull() || e.folderGone()) {
+	if l.replica.Durable() && (e.diskFull() || e.dirGone()) {
 		return jsapi.ErrStorageResourcesExceeded
 	}
 	return nil
@@ -54,7 +54,7 @@ func (l *leader) proposeBatch(now int64, b *batch, number uint64) {
 	if b.n > 0 {
 		why = l.noSpace()
 	}
-	if most, near := l.stream.share(); near && b.n > 0 && why == nil {
+	if most, near := l.stream.allowance(); near && b.n > 0 && why == nil {
 		if l.batches == 0 && l.replica.Machine.Barred(command, most) {
 			why = jsapi.ErrAccountResourcesExceeded
 		} else {
@@ -63,7 +63,7 @@ func (l *leader) proposeBatch(now int64, b *batch, number uint64) {
 		}
 	}
 	if why != nil {
-		l.stream.settle(b, number)
+		l.stream.releaseBatch(b, number)
 		l.stream.refuseAll(b, why)
 		b.free()
 		return
@@ -73,7 +73,7 @@ func (l *leader) proposeBatch(now int64, b *batch, number uint64) {
 	}
 	b.refused = b.refused[:0]
 	if b.n == 0 {
-		l.stream.passed(number)
+		l.stream.finishBatch(number)
 		b.free()
 		return
 	}
@@ -81,7 +81,7 @@ func (l *leader) proposeBatch(now int64, b *batch, number uint64) {
 	at, err := l.replica.Log.Propose(command, journal.Publish)
 	if err != nil {
 		l.stream.engine.reclaim() // the log may be full of commands that a checkpoint already covers
-		l.stream.settle(b, number)
+		l.stream.releaseBatch(b, number)
 		if !errors.Is(err, consensus.ErrNotLeader) { // otherwise the publisher tries again, with the next leader
 			l.stream.refuseAll(b, l.stream.engine.refusal(err))
 		}
@@ -89,7 +89,7 @@ func (l *leader) proposeBatch(now int64, b *batch, number uint64) {
 		return
 	}
 	l.batches++
-	l.flights = append(l.flights, flight{at: at, batch: b, number: number})
+	l.proposals = append(l.proposals, proposal{at: at, batch: b, number: number})
 }
 
 // propose proposes any other command to the log. It calls then with the result; if it returns an error, the command
@@ -101,51 +101,51 @@ func (l *leader) propose(command []byte, then func(stream.Result)) error {
 func (l *leader) proposeAs(kind journal.Kind, command []byte, then func(stream.Result)) error {
 	at, err := l.replica.Log.Propose(command, kind)
 	if err == nil {
-		l.flights = append(l.flights, flight{at: at, then: then})
+		l.proposals = append(l.proposals, proposal{at: at, then: then})
 	}
 	return err
 }
 
 // committed applies a command, and answers the clients that are waiting for it.
 func (l *leader) committed(c *commit) {
-	var f flight
-	if len(l.flights) > 0 && l.flights[0].at == c.at { // otherwise another server has proposed it
-		f = l.flights[0]
-		l.flights[0] = flight{}
-		l.flights = l.flights[1:]
+	var pr proposal
+	if len(l.proposals) > 0 && l.proposals[0].at == c.at { // otherwise another server has proposed it
+		pr = l.proposals[0]
+		l.proposals[0] = proposal{}
+		l.proposals = l.proposals[1:]
 	}
-	if f.batch != nil {
+	if pr.batch != nil {
 		l.batches--
-		l.stream.batches = f.number
+		l.stream.appliedBatch = pr.number
 	}
 	out, err := l.stream.apply(c)
 	switch {
-	case f.batch != nil:
-		l.stream.settle(f.batch, f.number)
+	case pr.batch != nil:
+		l.stream.releaseBatch(pr.batch, pr.number)
 		if err == nil {
-			l.acknowledge(f.batch, out)
+			l.acknowledge(pr.batch, out)
 		} else {
-			l.stream.refuseAll(f.batch, l.stream.ended)
+			l.stream.refuseAll(pr.batch, l.stream.ended)
 		}
-	case f.then != nil && err == nil:
-		f.then(out.Results[0])
-	case f.then != nil:
-		f.then(stream.Result{Err: l.stream.ended})
-	case f.copied != nil && err == nil:
-		f.copied(out)
+	case pr.then != nil && err == nil:
+		pr.then(out.Results[0])
+	case pr.then != nil:
+		pr.then(stream.Result{Err: l.stream.ended})
+	case pr.copied != nil && err == nil:
+		pr.copied(out)
 	}
 	if err == nil {
 		l.republish(out)
 	}
-	if f.report {
+	if pr.report {
 		l.reporting = max(0, l.reporting-1) // a failed command has already reset it
 	}
-	l.confirm(f.confirms)
-	if f.after != nil {
-		f.after()
+	l.confirm(pr.confirms)
+	if pr.after != nil {
+		pr.after()
 	}
-	if f.batch != nil {
-		f.batch.free()
+	if pr.batch != nil {
+		pr.batch.free()
 	}
 }
 
@@ -163,7 +163,7 @@ func (l *leader) acknowledge(b *batch, out *stream.Outcome) {
 	if len(b.whole) > 0 {
 		l.stream.acknowledgeBatches(b, out)
 	}
-	for _, w := range b.wanted {
+	for _, w := range b.acks {
 		r := &out.Results[w.n]
 		if len(l.stream.acks) > acksBytes {
 			l.stream.pub.Settle()

@@ -13,10 +13,10 @@ const removeMsgs = 1 << 14
 
 func (e *Engine) removeMsgs() uint64 { return cmp.Or(e.o.RemoveMsgs, removeMsgs) }
 
-// purging is a purge that a client is waiting for. If it removes many messages, it takes several commands, and
+// purgeRun is a purge that a client is waiting for. If it removes many messages, it takes several commands, and
 // publishers are served in between. If the server crashes or the leader changes, it ends early, and the client gets an
 // error or no answer.
-type purging struct {
+type purgeRun struct {
 	jsapi.PurgeRequest
 	from   uint64 // everything before this sequence is done
 	purged uint64
@@ -24,7 +24,7 @@ type purging struct {
 }
 
 // purge proposes the next command. If it returns an error, there will be none.
-func (l *leader) purge(p *purging) error {
+func (l *leader) purge(p *purgeRun) error {
 	before, more := l.purgeStep(p)
 	if !more {
 		return l.propose(stream.Purge(l.stream.now(), p.Filter, p.Seq, p.Keep), func(r stream.Result) {
@@ -46,7 +46,7 @@ func (l *leader) purge(p *purging) error {
 }
 
 // purgeStep is the sequence before which the next command should stop. more is false if one command can do the rest.
-func (l *leader) purgeStep(p *purging) (before uint64, more bool) {
+func (l *leader) purgeStep(p *purgeRun) (before uint64, more bool) {
 	st, filters, step := l.replica.Store, []string{p.Filter}, l.replica.Machine.PurgeStep(l.stream.engine.removeMsgs())
 	if all := p.Filter == "" || p.Filter == ">"; all && p.Keep == 0 && (p.Seq == 0 || p.Seq > st.Last()) {
 		return 0, false // it removes whole files
@@ -69,11 +69,11 @@ func (l *leader) purgeStep(p *purging) (before uint64, more bool) {
 
 // configure proposes the settings of the entry that wanted returns. If lower limits remove many messages, the limits are lowered in
 // steps, and publishers are served in between.
-func (l *leader) configure(kind journal.Kind, wanted func() *entry, then func(stream.Result)) error {
-	e := wanted()
-	now, config := l.stream.now(), *e.Config
+func (l *leader) configure(kind journal.Kind, wanted func() *Assignment, then func(stream.Result)) error {
+	a := wanted()
+	now, config := l.stream.now(), *a.Config
 	more := l.replica.Machine.SettingsStep(&config, now, l.stream.engine.removeMsgs())
-	command, err := stream.RevisedSettings(now, &config, e.settingsRevision())
+	command, err := stream.RevisedSettings(now, &config, a.SettingsRevision())
 	if err != nil {
 		return err
 	}

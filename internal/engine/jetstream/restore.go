@@ -37,8 +37,8 @@ const (
 	restoreSilence = 30 * time.Second
 	// restoresMax is how many streams a server restores at the same time.
 	restoresMax = 64
-	// roomAgain is the number of bytes after which to check again that there is enough room.
-	roomAgain = 1 << 20
+	// roomCheckBytes is the number of bytes after which to check again that there is enough room.
+	roomCheckBytes = 1 << 20
 )
 
 var (
@@ -46,10 +46,10 @@ var (
 	errRestores = fmt.Errorf("this server is already restoring %d streams; try again later", restoresMax)
 )
 
-// restoring is a stream that a client is sending.
-type restoring struct {
+// restoreJob is a stream that a client is sending.
+type restoreJob struct {
 	tenant *tenant
-	entry  *entry
+	entry  *Assignment
 	state  jsapi.StreamState // as the client reports it
 	by     *request
 	who    jsapi.EventClient
@@ -57,14 +57,14 @@ type restoring struct {
 	near   string        // the cluster that it belongs to, if there are several
 	client *local.Client // receives the chunks
 
-	to     *replica.Restoration
-	found  *jsapi.StreamState // according to the archive
-	look   uint64             // the number of message bytes at which to check again that there is enough room
-	chunks *io.PipeWriter
-	bytes  int64         // of chunks
-	silent *time.Timer   // limits how long the client may take to send the next chunk
-	read   chan struct{} // closed when the archive has ended or is invalid
-	err    error         // what is wrong with the archive, once it was read
+	to      *replica.Restoration
+	found   *jsapi.StreamState // according to the archive
+	checkAt uint64             // the number of message bytes at which to check again that there is enough room
+	chunks  *io.PipeWriter
+	bytes   int64         // of chunks
+	silent  *time.Timer   // limits how long the client may take to send the next chunk
+	read    chan struct{} // closed when the archive has ended or is invalid
+	err     error         // what is wrong with the archive, once it was read
 }
 
 func (r *request) restoreStream() {
@@ -77,18 +77,18 @@ func (r *request) restoreStream() {
 		return
 	}
 	t, config := r.tenant, &q.Config
-	in := &restoring{
+	in := &restoreJob{
 		tenant: t, state: q.State, by: r, who: r.client(), begun: time.Now().UTC(), read: make(chan struct{}),
-		entry: &entry{ID: journal.ID(rand.Uint64()), Account: t.account.Name, Created: time.Now().UTC(), Config: config},
+		entry: &Assignment{ID: journal.ID(rand.Uint64()), Account: t.account.Name, Created: time.Now().UTC(), Config: config},
 	}
 	if config.Name != r.to.Stream {
 		r.fail(jsapi.ErrStreamMismatch)
 		return
 	}
-	if t.engine.meta() != nil {
+	if t.engine.group() != nil {
 		in.near = r.clusterOfClient(config)
 	}
-	if err := in.allowed(); err != nil {
+	if err := in.check(); err != nil {
 		r.fail(err)
 		return
 	}
@@ -111,8 +111,8 @@ func (r *request) client() jsapi.EventClient {
 	return nil
 }
 
-// allowed applies the checks for new streams.
-func (in *restoring) allowed() *jsapi.Error {
+// check applies the checks for new streams.
+func (in *restoreJob) check() *jsapi.Error {
 	t, config := in.tenant, in.entry.Config
 	for _, c := range t.configs() {
 		if c.Name == config.Name {
@@ -124,7 +124,7 @@ func (in *restoring) allowed() *jsapi.Error {
 	if err := jsapi.CheckStream(config, scope); err != nil {
 		return err
 	}
-	if t.engine.meta() != nil {
+	if t.engine.group() != nil {
 		return in.place()
 	}
 	return t.reserve(config, nil)
@@ -132,39 +132,39 @@ func (in *restoring) allowed() *jsapi.Error {
 
 // place chooses the servers of a stream in a cluster as for a new one, and repeats its earlier choice. The stream
 // begins with one replica on this server; the others copy that one, and may replace it.
-func (in *restoring) place() *jsapi.Error {
+func (in *restoreJob) place() *jsapi.Error {
 	e, next := in.tenant.engine, in.entry
 	replicas, err := e.placeNear(in.near, next.Config, next.Replicas, 0)
 	if err != nil {
 		return err
 	}
-	next.Replicas, next.Founders, next.Leaving = replicas, nil, nil
-	mine := next.on(e.shared.self)
+	next.Replicas, next.InitialVoters, next.Leaving = replicas, nil, nil
+	mine := next.ReplicaOn(e.cluster.self)
 	if mine == nil {
-		mine = &copyOf{drawNode(), e.shared.self}
-		next.Leaving = []copyOf{*mine}
+		mine = &ReplicaRef{RandomNode(), e.cluster.self}
+		next.Leaving = []ReplicaRef{*mine}
 	} else if len(replicas) == 1 && next.Config.Storage == jsapi.FileStorage {
 		return nil // the journal is its log
 	}
-	next.Founders = []copyOf{*mine}
+	next.InitialVoters = []ReplicaRef{*mine}
 	return nil
 }
 
 // begin creates the folder, and returns the subject for the chunks.
-func (in *restoring) begin() (subj string, err error) {
+func (in *restoreJob) begin() (subj string, err error) {
 	e := in.tenant.engine
 	if e.restoring.Add(1) > restoresMax {
 		e.restoring.Add(-1)
 		return "", errRestores
 	}
 	gone := *in.entry
-	gone.Deleted, gone.Founders, gone.Replicas, gone.Leaving = true, nil, nil, nil
-	if err = e.catalog.put(&gone); err == nil {
+	gone.Deleted, gone.InitialVoters, gone.Replicas, gone.Leaving = true, nil, nil, nil
+	if err = e.catalog.Put(&gone); err == nil {
 		options := e.replicaOptions(in.entry)
-		if in.entry.Founders != nil {
+		if in.entry.InitialVoters != nil {
 			options.Join = neverJoins
 		}
-		in.to, err = replica.Restore(options, e.clock.now())
+		in.to, err = replica.Restore(options, e.clock.Now())
 	}
 	if err != nil {
 		e.restoring.Add(-1)
@@ -178,12 +178,12 @@ func (in *restoring) begin() (subj string, err error) {
 	in.client = local.New(in.tenant.account, e.tasks, "", rand.Uint64())
 	subj = restoreSubject + in.entry.Config.Name + "." + newID()
 	in.silent = time.AfterFunc(restoreSilence, func() { e.tasks.Run(in.giveUp) })
-	in.client.Subscribe(subj, "", in.take)
+	in.client.Subscribe(subj, "", in.receiveChunk)
 	return subj, nil
 }
 
 // run reads the archive. If it is invalid, everything is removed.
-func (in *restoring) run(ctx context.Context, from *io.PipeReader) {
+func (in *restoreJob) run(ctx context.Context, from *io.PipeReader) {
 	e := in.tenant.engine
 	stop := context.AfterFunc(ctx, func() { from.CloseWithError(errStopping) })
 	defer stop()
@@ -198,7 +198,7 @@ func (in *restoring) run(ctx context.Context, from *io.PipeReader) {
 	}
 }
 
-func (in *restoring) discard() {
+func (in *restoreJob) discard() {
 	e := in.tenant.engine
 	if err := errors.Join(in.to.Discard(), e.discard(in.entry)); err != nil && e.tasks.Context().Err() == nil {
 		e.log.Warn(fmt.Sprintf("Files of the stream %q, which was not restored, are left behind until the next start: %v", in.entry.Config.Name, err))
@@ -206,15 +206,15 @@ func (in *restoring) discard() {
 }
 
 // giveUp ends a restore whose client has stopped sending.
-func (in *restoring) giveUp() {
+func (in *restoreJob) giveUp() {
 	in.chunks.CloseWithError(errSilence)
 	in.client.Close()
 	<-in.read
 	in.complete()
 }
 
-// take handles the next chunk.
-func (in *restoring) take(m *local.Msg) {
+// receiveChunk handles the next chunk.
+func (in *restoreJob) receiveChunk(m *local.Msg) {
 	if !in.silent.Stop() {
 		return // it comes too late
 	}
@@ -229,32 +229,32 @@ func (in *restoring) take(m *local.Msg) {
 	<-in.read
 	in.client.Close()
 	t, reply := in.tenant, m.Reply
-	enter := func() { in.enter(reply) }
-	if t.engine.meta() != nil && t.line.take(t.engine.tasks, enter) || t.client.Take(func(*local.Msg) { enter() }, new(wire.Msg)) {
+	enter := func() { in.activate(reply) }
+	if t.engine.group() != nil && t.line.add(t.engine.tasks, enter) || t.client.Take(func(*local.Msg) { enter() }, new(wire.Msg)) {
 		return
 	}
 	in.discard()
 }
 
-// enter makes the stream available to clients. Like all changes of the account's list of streams, it waits for its
+// activate makes the stream available to clients. Like all changes of the account's list of streams, it waits for its
 // turn.
-func (in *restoring) enter(reply string) {
+func (in *restoreJob) activate(reply string) {
 	t, e, config := in.tenant, in.tenant.engine, in.entry.Config
 	if in.err != nil { // everything has already been removed
 		in.answer(reply, nil, in.err)
 		return
 	}
-	s, err := in.create()
+	p, err := in.create()
 	if err != nil {
-		if !errors.Is(err, errNoMajority) { // otherwise the others may still decide that it exists
+		if !errors.Is(err, ErrNoQuorum) { // otherwise the others may still decide that it exists
 			in.discard()
 		}
 		in.answer(reply, nil, err)
 		return
 	}
 	t.client.Publish(jsapi.SubjectStreamCreated+config.Name, "", nil, t.streamAction("create", config.Name))
-	if s != nil {
-		s.ask(func() { in.answer(reply, s.info(true), nil) }, func(err *jsapi.Error) { in.answer(reply, nil, err) })
+	if p != nil {
+		p.ask(func() { in.answer(reply, p.info(true), nil) }, func(err *jsapi.Error) { in.answer(reply, nil, err) })
 		return
 	}
 	e.tasks.Go("ask a leader", func(ctx context.Context) {
@@ -270,28 +270,28 @@ func (in *restoring) enter(reply string) {
 
 // create creates the stream. If it returns nil, the stream does not exist yet: the servers have agreed on it, and will
 // open it soon.
-func (in *restoring) create() (*Stream, error) {
+func (in *restoreJob) create() (*Partition, error) {
 	t, e := in.tenant, in.tenant.engine
 	if !t.serves() {
 		return nil, jsapi.ErrNotEnabledForAccount
 	}
-	if err := in.allowed(); err != nil { // other streams may exist by now
+	if err := in.check(); err != nil { // other streams may exist by now
 		return nil, err
 	}
-	if err := in.room(); err != nil {
+	if err := in.checkRoom(); err != nil {
 		return nil, err
 	}
-	if m := e.meta(); m != nil {
-		return nil, m.give(e.tasks.Context(), &order{Stream: in.entry})
+	if g := e.group(); g != nil {
+		return nil, g.Propose(e.tasks.Context(), &Command{Stream: in.entry})
 	}
 	return t.create(in.entry, in.inMemory())
 }
 
 // answer answers the last chunk.
-func (in *restoring) answer(reply string, info *jsapi.StreamInfo, err error) {
+func (in *restoreJob) answer(reply string, info *jsapi.StreamInfo, err error) {
 	a := &jsapi.StreamCreateResponse{Response: jsapi.Response{Type: jsapi.StreamCreate.ResponseType()}, StreamInfo: info}
 	if err != nil {
-		a.Error = jsapi.ErrStreamRestore.With(in.tenant.engine.outward(err))
+		a.Error = jsapi.ErrStreamRestore.With(in.tenant.engine.publicText(err))
 	} else {
 		a.Domain = "" // the form that clients know
 	}
@@ -302,7 +302,7 @@ func (in *restoring) answer(reply string, info *jsapi.StreamInfo, err error) {
 }
 
 // complete announces the end of the restore, whatever its result.
-func (in *restoring) complete() {
+func (in *restoreJob) complete() {
 	t, name := in.tenant, in.entry.Config.Name
 	t.client.Publish(jsapi.SubjectRestoreComplete+name, "", nil, marshal(&jsapi.RestoreComplete{
 		Event: newEvent(jsapi.TypeRestoreComplete), Stream: name, Start: in.begun, End: time.Now().UTC(), Bytes: in.bytes, Client: in.who, Domain: t.engine.o.Domain,
@@ -310,15 +310,15 @@ func (in *restoring) complete() {
 }
 
 // inMemory is the initial content of a stream without files.
-func (in *restoring) inMemory() *replica.Restoration {
+func (in *restoreJob) inMemory() *replica.Restoration {
 	if in.to.Durable() {
 		return nil
 	}
 	return in.to
 }
 
-// room checks that the account and this server have enough room for what was read so far.
-func (in *restoring) room() error {
+// checkRoom checks that the account and this server have enough room for what was read so far.
+func (in *restoreJob) checkRoom() error {
 	t, e, kind := in.tenant, in.tenant.engine, in.entry.Config.Storage
 	_, bytes := in.to.Store.Held()
 	mine, all := int64(-1), e.limits.Load().MaxStorage
@@ -333,15 +333,15 @@ func (in *restoring) room() error {
 		return jsapi.ErrAccountResourcesExceeded
 	case all == account.Nothing || all > 0 && e.held[kind].Load()+int64(bytes) > all:
 		return jsapi.ErrInsufficientResources
-	case in.to.Durable() && (e.diskFull() || e.folderGone()):
+	case in.to.Durable() && (e.diskFull() || e.dirGone()):
 		return jsapi.ErrStorageResourcesExceeded
 	}
-	in.look = bytes + roomAgain
+	in.checkAt = bytes + roomCheckBytes
 	return nil
 }
 
 // end completes the files.
-func (in *restoring) end() error {
+func (in *restoreJob) end() error {
 	state := in.found
 	if state == nil {
 		state = &in.state
@@ -350,15 +350,15 @@ func (in *restoring) end() error {
 }
 
 // State implements archive.Handler.
-func (in *restoring) State(s *jsapi.StreamState) error {
+func (in *restoreJob) State(s *jsapi.StreamState) error {
 	in.found = s
 	return jsapi.CheckTimes(s)
 }
 
 // Message implements archive.Handler.
-func (in *restoring) Message(m *stream.Message) error {
-	if _, bytes := in.to.Store.Held(); bytes >= in.look {
-		if err := in.room(); err != nil {
+func (in *restoreJob) Message(m *stream.Message) error {
+	if _, bytes := in.to.Store.Held(); bytes >= in.checkAt {
+		if err := in.checkRoom(); err != nil {
 			return err
 		}
 	}
@@ -366,10 +366,10 @@ func (in *restoring) Message(m *stream.Message) error {
 }
 
 // Removed implements archive.Handler.
-func (in *restoring) Removed(first, last uint64) error { return in.to.Remove(first, last) }
+func (in *restoreJob) Removed(first, last uint64) error { return in.to.Remove(first, last) }
 
 // Consumer implements archive.Handler. The consumer's configuration is checked like a client's request.
-func (in *restoring) Consumer(c *archive.Consumer) error {
+func (in *restoreJob) Consumer(c *archive.Consumer) error {
 	config := c.Config.FitTo(in.entry.Config)
 	if config.Name == "" {
 		config.Name = c.Name
@@ -381,7 +381,7 @@ func (in *restoring) Consumer(c *archive.Consumer) error {
 		return fmt.Errorf("consumer %q: %w", c.Name, err)
 	}
 	scope := &jsapi.ConsumerScope{
-		Stream: in.entry.Config, Clustered: in.tenant.engine.shared != nil,
+		Stream: in.entry.Config, Clustered: in.tenant.engine.cluster != nil,
 		Others: func(yield func(*jsapi.ConsumerConfig) bool) {
 			for _, other := range in.to.Consumers.ByName {
 				if !yield(other.Saved.Config) {

@@ -15,53 +15,53 @@ import (
 // orders applies orders like the servers, after decoding them.
 type orders struct {
 	t *testing.T
-	roster
+	State
 	at uint64
 }
 
 func newOrders(t *testing.T) *orders {
-	r := &orders{t: t, roster: newRoster()}
-	if err := r.give(&order{Level: ordersLevel}); err != nil {
+	r := &orders{t: t, State: NewState()}
+	if err := r.give(&Command{Version: Version}); err != nil {
 		t.Fatal(err)
 	}
 	return r
 }
 
-func (r *orders) give(o *order) error {
+func (r *orders) give(cmd *Command) error {
 	r.t.Helper()
 	r.at++
-	if o.After == 0 {
-		o.After = r.at
+	if cmd.After == 0 {
+		cmd.After = r.at
 	}
-	text, err := json.Marshal(o)
+	text, err := json.Marshal(cmd)
 	if err != nil {
 		r.t.Fatal(err)
 	}
-	read := new(order)
+	read := new(Command)
 	if err := json.Unmarshal(text, read); err != nil {
 		r.t.Fatal(err)
 	}
-	_, err = r.apply(r.at, read)
+	_, err = r.Apply(r.at, read)
 	return err
 }
 
-func made(id journal.ID, name, subject string, on ...consensus.Node) *entry {
-	e := &entry{ID: id, Account: "A", Created: time.Unix(int64(id), 0), Config: &jsapi.StreamConfig{Name: name, Subjects: []string{subject}}}
+func made(id journal.ID, name, subject string, on ...consensus.Node) *Assignment {
+	a := &Assignment{ID: id, Account: "A", Created: time.Unix(int64(id), 0), Config: &jsapi.StreamConfig{Name: name, Subjects: []string{subject}}}
 	for _, server := range on {
-		e.Replicas = append(e.Replicas, copyOf{consensus.Node(id)*100 + server, server})
+		a.Replicas = append(a.Replicas, ReplicaRef{consensus.Node(id)*100 + server, server})
 	}
-	e.Founders = e.Replicas
-	return e
+	a.InitialVoters = a.Replicas
+	return a
 }
 
 // TestLateOrders: the order that created a stream is repeated long after the stream was deleted.
 func TestLateOrders(t *testing.T) {
 	r := newOrders(t)
-	create := &order{Stream: made(1, "S", "s", 7), After: 1}
+	create := &Command{Stream: made(1, "S", "s", 7), After: 1}
 	deleted := *create.Stream
 	deleted.Deleted, deleted.Revision = true, 1
-	for _, o := range []*order{create, {Stream: &deleted}, {Gone: &gone{1, 7, nil}}} {
-		if err := r.give(o); err != nil {
+	for _, cmd := range []*Command{create, {Stream: &deleted}, {Gone: &Gone{1, 7, nil}}} {
+		if err := r.give(cmd); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -71,8 +71,8 @@ func TestLateOrders(t *testing.T) {
 			t.Fatalf("the stream is back by order %d: %v", r.at, err)
 		}
 	}
-	if err := r.give(&order{Gone: &gone{2, 7, nil}}); err != nil || len(r.Ended) != 1 {
-		t.Errorf("%d streams that ended are remembered: %v", len(r.Ended), err)
+	if err := r.give(&Command{Gone: &Gone{2, 7, nil}}); err != nil || len(r.Tombstones) != 1 {
+		t.Errorf("%d streams that ended are remembered: %v", len(r.Tombstones), err)
 	}
 }
 
@@ -82,23 +82,23 @@ func TestReplicaLeaves(t *testing.T) {
 	r := newOrders(t)
 	s := made(1, "S", "s", 7, 8, 9)
 	moved := *s
-	moved.Revision, moved.Replicas, moved.Leaving = 1, slices.Concat(s.Replicas[:2], []copyOf{{111, 11}}), s.Replicas[2:]
+	moved.Revision, moved.Replicas, moved.Leaving = 1, slices.Concat(s.Replicas[:2], []ReplicaRef{{111, 11}}), s.Replicas[2:]
 	deleted := moved
 	deleted.Deleted, deleted.Revision, deleted.Leaving = true, 3, nil
-	for _, o := range []*order{{Stream: s}, {Stream: &moved}, {Settled: &settled{1, 1}}} {
-		if err := r.give(o); err != nil {
+	for _, cmd := range []*Command{{Stream: s}, {Stream: &moved}, {Settled: &Settled{1, 1}}} {
+		if err := r.give(cmd); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if e := r.Streams[1]; len(e.owed(9)) != 1 || e.owed(8) != nil {
-		t.Errorf("%+v", e)
+	if a := r.Streams[1]; len(a.PendingRemovals(9)) != 1 || a.PendingRemovals(8) != nil {
+		t.Errorf("%+v", a)
 	}
-	for _, o := range []*order{{Stream: &deleted}, {Gone: &gone{1, 7, nil}}, {Gone: &gone{1, 8, nil}}, {Gone: &gone{1, 11, nil}}} {
-		if err := r.give(o); err != nil || len(r.Streams[1].owed(9)) != 1 {
+	for _, cmd := range []*Command{{Stream: &deleted}, {Gone: &Gone{1, 7, nil}}, {Gone: &Gone{1, 8, nil}}, {Gone: &Gone{1, 11, nil}}} {
+		if err := r.give(cmd); err != nil || len(r.Streams[1].PendingRemovals(9)) != 1 {
 			t.Fatalf("server 9 would not learn that its replica has left: %v", err)
 		}
 	}
-	if err := r.give(&order{Gone: &gone{1, 9, []consensus.Node{109}}}); err != nil || r.Streams[1] != nil {
+	if err := r.give(&Command{Gone: &Gone{1, 9, []consensus.Node{109}}}); err != nil || r.Streams[1] != nil {
 		t.Errorf("%+v %v", r.Streams[1], err)
 	}
 }
@@ -110,15 +110,15 @@ func TestReplicaComesBack(t *testing.T) {
 	s := made(1, "S", "s", 7, 8)
 	away, back, deleted := *s, *s, *s
 	away.Revision, away.Replicas = 1, s.Replicas[:1]
-	back.Revision, back.Replicas = 2, slices.Concat(s.Replicas[:1], []copyOf{{208, 8}})
+	back.Revision, back.Replicas = 2, slices.Concat(s.Replicas[:1], []ReplicaRef{{208, 8}})
 	deleted.Revision, deleted.Replicas, deleted.Deleted = 3, back.Replicas, true
-	gone := &order{Gone: &gone{1, 8, []consensus.Node{108}}}
-	for _, o := range []*order{{Stream: s}, {Stream: &away}, gone, {Stream: &back}, {Stream: &deleted}, gone} {
-		if err := r.give(o); err != nil {
+	gone := &Command{Gone: &Gone{1, 8, []consensus.Node{108}}}
+	for _, cmd := range []*Command{{Stream: s}, {Stream: &away}, gone, {Stream: &back}, {Stream: &deleted}, gone} {
+		if err := r.give(cmd); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if owed := r.Streams[1].owed(8); !slices.Equal(owed, []consensus.Node{208}) {
+	if owed := r.Streams[1].PendingRemovals(8); !slices.Equal(owed, []consensus.Node{208}) {
 		t.Errorf("server 8 still has to remove %v", owed)
 	}
 }
@@ -126,41 +126,41 @@ func TestReplicaComesBack(t *testing.T) {
 // TestBring adds the streams of another group twice, and once more after that group has joined this one.
 func TestBring(t *testing.T) {
 	r := newOrders(t)
-	for _, e := range []*entry{made(1, "ONE", "one", 7), made(2, "TWO", "two.*", 7)} {
-		if err := r.give(&order{Stream: e}); err != nil {
+	for _, a := range []*Assignment{made(1, "ONE", "one", 7), made(2, "TWO", "two.*", 7)} {
+		if err := r.give(&Command{Stream: a}); err != nil {
 			t.Fatal(err)
 		}
 	}
-	part := func(complete bool, streams ...*entry) *order {
-		return &order{Bring: &brought{Group: 5, Servers: []*server{{Node: 8}}, Streams: streams, Complete: complete, Joined: []journal.ID{4}}}
+	part := func(complete bool, streams ...*Assignment) *Command {
+		return &Command{Import: &Import{Group: 5, Servers: []*Server{{Node: 8}}, Streams: streams, Complete: complete, Joined: []journal.ID{4}}}
 	}
 	asides := func(want ...string) {
 		t.Helper()
-		for id, e := range r.Streams {
-			if e.Aside != want[id-1] {
-				t.Errorf("stream %d is aside: %q, want %q", id, e.Aside, want[id-1])
+		for id, a := range r.Streams {
+			if a.Aside != want[id-1] {
+				t.Errorf("stream %d is aside: %q, want %q", id, a.Aside, want[id-1])
 			}
 		}
 	}
 	for range 2 {
-		for _, o := range []*order{part(false, made(3, "ONE", "three", 8), made(4, "FOUR", "two.x", 8)), part(true, made(5, "ONE", "three", 8))} {
-			if err := r.give(o); err != nil {
+		for _, cmd := range []*Command{part(false, made(3, "ONE", "three", 8), made(4, "FOUR", "two.x", 8)), part(true, made(5, "ONE", "three", 8))} {
+			if err := r.give(cmd); err != nil {
 				t.Fatal(err)
 			}
 		}
 	}
 	if err := r.give(part(true, made(6, "SIX", "six", 8))); err != nil || r.Streams[6] != nil || !r.Joined[5] || !r.Joined[4] || r.Servers[8] == nil {
-		t.Errorf("%+v %v", r.roster, err)
+		t.Errorf("%+v %v", r.State, err)
 	}
 	const name = "another stream has its name"
 	asides("", "", name, `stream "TWO" takes messages of "two.x", too`, name)
-	if err := r.give(&order{Stream: made(6, "FOUR", "six", 8)}); !errors.Is(err, jsapi.ErrStreamNameExist) {
+	if err := r.give(&Command{Stream: made(6, "FOUR", "six", 8)}); !errors.Is(err, jsapi.ErrStreamNameExist) {
 		t.Errorf("a stream gets the name of one that is kept: %v", err)
 	}
 	for i := range 3 {
 		next := *r.Streams[journal.ID(i+1)]
 		next.Deleted, next.Revision = true, next.Revision+1
-		if err := r.give(&order{Stream: &next}); err != nil {
+		if err := r.give(&Command{Stream: &next}); err != nil {
 			t.Fatal(err)
 		}
 		switch i {
@@ -172,10 +172,10 @@ func TestBring(t *testing.T) {
 			asides("", "", "", "", "")
 		}
 	}
-	if err := r.give(&order{Join: 3}); err != nil {
+	if err := r.give(&Command{Join: 3}); err != nil {
 		t.Fatal(err)
 	}
-	if err := r.give(&order{Stream: made(7, "SEVEN", "seven", 8)}); !errors.Is(err, jsapi.ErrClusterNotAvail) || r.Streams[7] != nil {
+	if err := r.give(&Command{Stream: made(7, "SEVEN", "seven", 8)}); !errors.Is(err, jsapi.ErrClusterNotAvail) || r.Streams[7] != nil {
 		t.Errorf("the list of streams changes while the group joins another one: %v", err)
 	}
 }
@@ -183,14 +183,14 @@ func TestBring(t *testing.T) {
 // TestStreamOfRemovedServer: a stream whose only server is lost can be deleted. Nobody waits for that server.
 func TestStreamOfRemovedServer(t *testing.T) {
 	r := newOrders(t)
-	for _, o := range []*order{{Stream: made(1, "S", "s", 7)}, {Remove: 7}} {
-		if err := r.give(o); err != nil {
+	for _, cmd := range []*Command{{Stream: made(1, "S", "s", 7)}, {Remove: 7}} {
+		if err := r.give(cmd); err != nil {
 			t.Fatal(err)
 		}
 	}
 	next := *r.Streams[1]
 	next.Deleted, next.Revision = true, next.Revision+1
-	if err := r.give(&order{Stream: &next}); err != nil {
+	if err := r.give(&Command{Stream: &next}); err != nil {
 		t.Fatal(err)
 	}
 	if r.Streams[1] != nil {
@@ -204,12 +204,12 @@ func TestStoredFormerServers(t *testing.T) {
 		`{"servers":{},"streams":{},"removed":{"3":true},"level":1}`:                                                 0,
 		`{"servers":{},"streams":{},"removed":{"3":true},"former":[{"node":3,"name":"S3","cluster":"C"}],"level":1}`: 1,
 	} {
-		r := newRoster()
-		if err := json.Unmarshal([]byte(stored), &r); err != nil {
+		st := NewState()
+		if err := json.Unmarshal([]byte(stored), &st); err != nil {
 			t.Fatal(err)
 		}
-		if !r.Removed[3] || len(r.Former) != want || want > 0 && r.Former[0].Name != "S3" {
-			t.Errorf("%s: removed %v, former %v", stored, r.Removed, r.Former)
+		if !st.Removed[3] || len(st.Former) != want || want > 0 && st.Former[0].Name != "S3" {
+			t.Errorf("%s: removed %v, former %v", stored, st.Removed, st.Former)
 		}
 	}
 }

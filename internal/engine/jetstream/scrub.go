@@ -22,42 +22,42 @@ const (
 
 func (e *Engine) scrub(ctx context.Context) {
 	read := map[journal.ID]time.Time{}
-	for pause(ctx, scrubFirst) {
+	for sleep(ctx, scrubFirst) {
 		e.mu.RLock()
-		var due []*Stream
-		for id, s := range e.byID {
-			if s.entry.Load().Config.Storage == jsapi.FileStorage && time.Since(read[id]) >= scrubEvery {
-				due = append(due, s)
+		var due []*Partition
+		for id, p := range e.byID {
+			if p.assignment.Load().Config.Storage == jsapi.FileStorage && time.Since(read[id]) >= scrubEvery {
+				due = append(due, p)
 			}
 		}
 		e.mu.RUnlock()
-		slices.SortFunc(due, func(a, b *Stream) int { return cmp.Compare(a.id, b.id) })
-		for _, s := range due {
-			if s.scrub(ctx); ctx.Err() != nil {
+		slices.SortFunc(due, func(a, b *Partition) int { return cmp.Compare(a.id, b.id) })
+		for _, p := range due {
+			if p.scrub(ctx); ctx.Err() != nil {
 				return
 			}
-			read[s.id] = time.Now()
+			read[p.id] = time.Now()
 		}
 	}
 }
 
 // scrub reads all messages of a stream. The loop repairs damage in a replicated stream. A stream that is offline has
 // already reported why.
-func (s *Stream) scrub(ctx context.Context) {
+func (p *Partition) scrub(ctx context.Context) {
 	type result struct {
 		next   uint64
 		damage error
 	}
-	for next := uint64(1); next > 0 && pause(ctx, scrubPause); {
+	for next := uint64(1); next > 0 && sleep(ctx, scrubPause); {
 		done := make(chan result, 1)
-		s.enqueue(nil, op{run: func() {
-			next, damage := s.replica.Store.CheckSome(next, scrubBytes)
+		p.enqueue(nil, op{run: func() {
+			next, damage := p.replica.Store.CheckSome(next, scrubBytes)
 			done <- result{next, damage}
 		}, refuse: func(*jsapi.Error) { done <- result{} }})
 		select {
 		case r := <-done:
 			if next = r.next; r.damage != nil {
-				s.engine.log.Error(fmt.Sprintf("Stream %q of account %q: %v", s.name, s.tenant.account.Name, r.damage))
+				p.engine.log.Error(fmt.Sprintf("Stream %q of account %q: %v", p.name, p.tenant.account.Name, r.damage))
 			}
 		case <-ctx.Done():
 			return
@@ -65,8 +65,8 @@ func (s *Stream) scrub(ctx context.Context) {
 	}
 }
 
-// pause returns false if ctx ends first.
-func pause(ctx context.Context, long time.Duration) bool {
+// sleep returns false if ctx ends first.
+func sleep(ctx context.Context, long time.Duration) bool {
 	t := time.NewTimer(long)
 	defer t.Stop()
 	select {

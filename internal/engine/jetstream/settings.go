@@ -21,96 +21,96 @@ import (
 // confirmAgain is how long a leader waits before it asks the meta group again.
 const confirmAgain = time.Second
 
-// settingsRevision is the revision that the entry's settings have in the stream's log. It starts at 1, because 0 means
+// SettingsRevision is the revision that the entry's settings have in the stream's log. It starts at 1, because 0 means
 // unknown. Outside a cluster, revisions are not counted.
-func (e *entry) settingsRevision() uint64 {
-	if e.Replicas == nil {
+func (a *Assignment) SettingsRevision() uint64 {
+	if a.Replicas == nil {
 		return 0
 	}
-	return e.Revision + 1
+	return a.Revision + 1
 }
 
 // isLatest reports whether an entry is known to be at least as new as the settings in the log. It runs in the loop.
-func (s *Stream) isLatest(e *entry) bool {
-	machine := s.replica.Machine
-	if e.Founders == nil || machine.Config().Name == "" { // no other server has proposed settings
+func (p *Partition) isLatest(a *Assignment) bool {
+	machine := p.replica.Machine
+	if a.InitialVoters == nil || machine.Config().Name == "" { // no other server has proposed settings
 		return true
 	}
 	latest := machine.Revision()
-	if s.leader != nil {
-		latest = max(latest, s.leader.confirmed)
+	if p.leader != nil {
+		latest = max(latest, p.leader.confirmed)
 	}
-	return latest != 0 && e.settingsRevision() >= latest
+	return latest != 0 && a.SettingsRevision() >= latest
 }
 
 // hasSettings reports whether the log has the settings of an entry. An earlier revision with the same configuration does
 // not count: a server that only knows a revision in between would replace it. It runs in the loop.
-func (s *Stream) hasSettings(e *entry) bool {
-	machine := s.replica.Machine
-	if e.Founders != nil && s.isLatest(e) && machine.Revision() < e.settingsRevision() {
+func (p *Partition) hasSettings(a *Assignment) bool {
+	machine := p.replica.Machine
+	if a.InitialVoters != nil && p.isLatest(a) && machine.Revision() < a.SettingsRevision() {
 		return false
 	}
-	return bytes.Equal(marshal(machine.Config()), marshal(e.Config))
+	return bytes.Equal(marshal(machine.Config()), marshal(a.Config))
 }
 
 // settings is the newest configuration that this server knows. It runs in the loop.
-func (s *Stream) settings() *jsapi.StreamConfig {
-	if e := s.entry.Load(); s.isLatest(e) {
-		return e.Config
+func (p *Partition) settings() *jsapi.StreamConfig {
+	if a := p.assignment.Load(); p.isLatest(a) {
+		return a.Config
 	}
-	return new(*s.replica.Machine.Config()) // the machine changes its own in place
+	return new(*p.replica.Machine.Config()) // the machine changes its own in place
 }
 
-// takeSettings makes the leader serve the stream with its newest configuration, and proposes that if the log lacks it.
-func (s *Stream) takeSettings() {
-	s.giveDirect()
-	l := s.leader
-	if l == nil || s.ended != nil {
+// applySettings makes the leader serve the stream with its newest configuration, and proposes that if the log lacks it.
+func (p *Partition) applySettings() {
+	p.updateDirectSubs()
+	l := p.leader
+	if l == nil || p.ended != nil {
 		return
 	}
-	s.ledWith.Store(s.replica.Machine.Revision())
-	switch e := s.entry.Load(); {
-	case s.hasSettings(e):
-	case s.isLatest(e):
-		_ = l.configure(journal.Control, s.entry.Load, func(stream.Result) {}) // the next leader does it again
-	case s.replica.Machine.Revision() == 0 && l.confirmed == 0:
+	p.loggedRevision.Store(p.replica.Machine.Revision())
+	switch a := p.assignment.Load(); {
+	case p.hasSettings(a):
+	case p.isLatest(a):
+		_ = l.configure(journal.Control, p.assignment.Load, func(stream.Result) {}) // the next leader does it again
+	case p.replica.Machine.Revision() == 0 && l.confirmed == 0:
 		l.confirmRevision()
 	}
-	config := s.settings()
-	s.allowBatches(config)
-	s.subscribe(config.Subjects)
-	l.copyFrom(config)
+	config := p.settings()
+	p.allowBatches(config)
+	p.subscribe(config.Subjects)
+	l.startSources(config)
 }
 
-// overtake raises the revision of an entry that was just updated above the one in the stream's log, so that the update
+// RaiseRevision raises the revision of an entry that was just updated above the one in the stream's log, so that the update
 // takes effect. The log is only ahead if the roster has lost revisions: in a rescue, or when the stream was renumbered.
-func (m *meta) overtake(e *entry, logged uint64) (_ *entry, err error) {
-	for err == nil && e.settingsRevision() <= logged {
-		e, err = m.revise(e, func(old *entry) (*entry, *jsapi.Error) {
+func (g *Group) RaiseRevision(a *Assignment, logged uint64) (_ *Assignment, err error) {
+	for err == nil && a.SettingsRevision() <= logged {
+		a, err = g.Revise(a, func(old *Assignment) (*Assignment, *jsapi.Error) {
 			next := *old
 			next.Revision++
 			return &next, nil
 		})
 	}
-	return e, err
+	return a, err
 }
 
-// confirmRevision asks the meta group for the latest revision of the settings, and then calls takeSettings again.
+// confirmRevision asks the meta group for the latest revision of the settings, and then calls applySettings again.
 func (l *leader) confirmRevision() {
 	if l.confirming {
 		return
 	}
 	l.confirming = true
-	s := l.stream
-	s.engine.tasks.Go("confirm settings", func(ctx context.Context) {
-		revision := s.engine.latestRevision(ctx, s.id)
-		if revision == 0 && !pause(ctx, confirmAgain) {
+	p := l.stream
+	p.engine.tasks.Go("confirm settings", func(ctx context.Context) {
+		revision := p.engine.latestRevision(ctx, p.id)
+		if revision == 0 && !sleep(ctx, confirmAgain) {
 			return
 		}
-		s.Do(func() {
+		p.Do(func() {
 			l.confirming, l.confirmed = false, revision
-			if s.leader == l && !s.declines() {
-				s.takeSettings()
+			if p.leader == l && !p.declines() {
+				p.applySettings()
 			}
 		})
 	})
@@ -118,12 +118,12 @@ func (l *leader) confirmRevision() {
 
 // latestRevision is the revision of a stream's settings that the meta group has committed; 0 if it does not answer.
 func (e *Engine) latestRevision(ctx context.Context, id journal.ID) uint64 {
-	m := e.meta()
-	if m == nil || !m.catchUp(ctx) {
+	g := e.group()
+	if g == nil || !g.CatchUp(ctx) {
 		return 0
 	}
-	if latest := m.stream(id); latest != nil {
-		return latest.settingsRevision()
+	if latest := g.Stream(id); latest != nil {
+		return latest.SettingsRevision()
 	}
 	return 0
 }

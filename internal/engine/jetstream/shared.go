@@ -19,8 +19,8 @@ import (
 
 // Members connects an engine with those of other servers, so that they decide about streams together.
 type Members struct {
-	// Founders are the servers that begin together. If there are none, servers find each other: see Expect.
-	Founders []consensus.Node
+	// InitialVoters are the servers that begin together. If there are none, servers find each other: see Expect.
+	InitialVoters []consensus.Node
 	// Self is the number of this server; 0: a random one is used, and kept on the disk.
 	Self consensus.Node
 	// Expect is how many servers the configuration names, including this one. Most of them have to be up before they
@@ -47,168 +47,168 @@ type Members struct {
 	Cluster func() string
 }
 
-// shared is the part of an engine that exists only in a cluster.
-type shared struct {
+// cluster is the part of an engine that exists only in a cluster.
+type cluster struct {
 	self   consensus.Node
 	groups *consensus.Groups
 	votes  *consensus.Votes
-	meta   atomic.Pointer[meta] // nil until this server belongs to a group
+	group  atomic.Pointer[Group] // nil until this server belongs to a group
 
 	removed atomic.Bool // from the cluster, according to its leader
 
-	transfers *transfer.Transfers // of whole states
-	copies    chan struct{}       // has a place for each copy that this server may send at the same time
+	transfers     *transfer.Transfers // of whole states
+	snapshotSlots chan struct{}       // has a place for each copy that this server may send at the same time
 
-	unopened map[journal.ID]*Stream // streams that settle has failed to open, and tries again; guarded by Engine.changing
+	unopened map[journal.ID]*Partition // streams that settle has failed to open, and tries again; guarded by Engine.changing
 
 	joining  sync.Mutex // held while this server is joining a group
 	promised promise    // guarded by it
 
-	mu         sync.Mutex
-	warned     map[consensus.Node]bool // about each of these servers
-	founding   journal.ID              // the group that this server is trying to begin,
-	agreed     chan consensus.Node     // with the servers that agree
-	arrivals   map[journal.ID]*arrival // copies that are being received, by stream
-	departures map[departure]bool
+	mu       sync.Mutex
+	warned   map[consensus.Node]bool  // about each of these servers
+	starting journal.ID               // the group that this server is trying to begin,
+	agreed   chan consensus.Node      // with the servers that agree
+	incoming map[journal.ID]*incoming // copies that are being received, by stream
+	outgoing map[outgoing]bool
 
 	questions questions
 	creators  creators
 }
 
-// metaGroup is the number of the meta group if the founders are given.
-const metaGroup journal.ID = 3
+// fixedGroup is the number of the meta group if the founders are given.
+const fixedGroup journal.ID = 3
 
-// share makes the engine decide together with other servers.
-func (e *Engine) share(m *Members) (err error) {
-	s := &shared{unopened: map[journal.ID]*Stream{}}
+// joinCluster makes the engine decide together with other servers.
+func (e *Engine) joinCluster(m *Members) (err error) {
+	s := &cluster{unopened: map[journal.ID]*Partition{}}
 	if s.votes, err = consensus.OpenVotes(e.o.FS, e.o.Dir, e.journal); err != nil {
 		return err
 	}
-	id := &identity{Node: m.Self, Meta: metaGroup, Founders: m.Founders}
-	if m.Founders == nil {
-		if id, err = e.identify(); err != nil {
+	id := &identity{Node: m.Self, Meta: fixedGroup, InitialVoters: m.InitialVoters}
+	if m.InitialVoters == nil {
+		if id, err = e.loadIdentity(); err != nil {
 			return err
 		}
 	}
-	if id, err = e.rescued(id); err != nil {
+	if id, err = e.finishRescue(id); err != nil {
 		return err
 	}
 	s.self, s.promised = id.Node, id.Promised
 	s.groups = consensus.New(consensus.Options{Self: s.self, Journal: e.journal, Votes: s.votes, Tasks: e.tasks, Log: e.log, Send: m.Send})
-	s.copies = make(chan struct{}, copiesMax)
+	s.snapshotSlots = make(chan struct{}, snapshotsMax)
 	s.transfers = transfer.New(transfer.Options{
-		Self: uint64(s.self), Kind: frameCopy, Tasks: e.tasks, Accept: e.receiveCopy,
+		Self: uint64(s.self), Kind: frameSnapshot, Tasks: e.tasks, Accept: e.receiveSnapshot,
 		Send: func(to uint64, frame []byte) bool { return m.Send(consensus.Node(to), frame) },
 	})
-	e.shared = s
+	e.cluster = s
 	e.tasks.Go("balance", e.balance)
 	if id.Meta != 0 {
-		return e.belong(id)
+		return e.joinGroup(id)
 	}
-	e.tasks.Go("founding", e.gather)
+	e.tasks.Go("founding", e.bootstrap)
 	return nil
 }
 
 // Up reports that another server is up, by its number.
-func (e *Engine) Up(node consensus.Node) { e.shared.groups.Up(node) }
+func (e *Engine) Up(node consensus.Node) { e.cluster.groups.Up(node) }
 
 // Down reports that it is down.
-func (e *Engine) Down(node consensus.Node) { e.shared.groups.Down(node) }
+func (e *Engine) Down(node consensus.Node) { e.cluster.groups.Down(node) }
 
-// meta is this server's part in the meta group, nil if it has none.
-func (e *Engine) meta() *meta {
-	if e.shared == nil {
+// group is this server's part in the meta group, nil if it has none.
+func (e *Engine) group() *Group {
+	if e.cluster == nil {
 		return nil
 	}
-	return e.shared.meta.Load()
+	return e.cluster.group.Load()
 }
 
-// replicated reports whether the stream's log is kept by a group of servers.
-func (s *Stream) replicated() bool { return s.entry.Load().Founders != nil }
+// Replicated reports whether the stream's log is kept by a group of servers.
+func (p *Partition) Replicated() bool { return p.assignment.Load().InitialVoters != nil }
 
 // join takes part in the log of a replicated stream. members is empty for as long as they are its founders.
-func (s *Stream) join(applied journal.Position, members consensus.Members, owner replica.Owner) (replica.Log, error) {
-	e := s.entry.Load()
-	mine := e.on(s.engine.shared.self)
+func (p *Partition) join(applied journal.Position, members consensus.Members, owner replica.Owner) (replica.Log, error) {
+	a := p.assignment.Load()
+	mine := a.ReplicaOn(p.engine.cluster.self)
 	if mine == nil {
 		return nil, fmt.Errorf("this server no longer has a replica of it")
 	}
-	saved := consensus.Saved{Self: mine.Number, Members: members, Applied: applied, Servers: e.locate()}
-	e.Rescue.applyTo(&saved, s.engine.shared.self)
+	saved := consensus.Saved{Self: mine.Number, Members: members, Applied: applied, Servers: a.Locations()}
+	a.Rescue.applyTo(&saved, p.engine.cluster.self)
 	if len(saved.Members.Voters) == 0 {
-		for _, c := range e.Founders {
+		for _, c := range a.InitialVoters {
 			saved.Members.Voters = append(saved.Members.Voters, c.Number)
 		}
 	}
-	l, err := s.engine.shared.groups.Open(s.id, saved, owner)
+	l, err := p.engine.cluster.groups.Open(p.id, saved, owner)
 	if err != nil {
 		return nil, err // not an interface that contains nil
 	}
-	s.log.Store(l)
+	p.log.Store(l)
 	return l, nil
 }
 
-// settleStream makes a stream on this server match the roster.
-func (e *Engine) settleStream(ctx context.Context, m *meta, id journal.ID) error {
+// reconcileStream makes a stream on this server match the roster.
+func (e *Engine) reconcileStream(ctx context.Context, g *Group, id journal.ID) error {
 	e.changing.Lock() // otherwise Enable may open the stream at the same time
-	if e.meta() != m {
+	if e.group() != g {
 		e.changing.Unlock()
 		return nil // the server belongs to another group now
 	}
-	removed, err := e.settle(m, id)
+	removed, err := e.reconcile(g, id)
 	e.changing.Unlock()
 	if removed != nil && err == nil {
-		err = m.give(ctx, &order{Gone: &gone{id, e.shared.self, removed}})
+		err = g.Propose(ctx, &Command{Gone: &Gone{id, e.cluster.self, removed}})
 	}
 	return err
 }
 
-// settle is settleStream without notifying the others, which have to know which replicas are removed. The caller holds
+// reconcile is reconcileStream without notifying the others, which have to know which replicas are removed. The caller holds
 // changing.
-func (e *Engine) settle(m *meta, id journal.ID) (removed []consensus.Node, err error) {
-	want, have, self := m.stream(id), e.catalog.get(id), e.shared.self
-	if have != nil && have.mustYield(want, self, m.understands() && !m.removed(self)) {
+func (e *Engine) reconcile(g *Group, id journal.ID) (removed []consensus.Node, err error) {
+	want, have, self := g.Stream(id), e.catalog.Get(id), e.cluster.self
+	if have != nil && have.IsUnrelatedTo(want, self, g.Upgraded() && !g.IsRemoved(self)) {
 		if err := e.renumber(have); err != nil {
 			return nil, err
 		}
 		have = nil
 	}
 	switch {
-	case want == nil && have != nil && have.Replicas != nil && m.wrote(have):
+	case want == nil && have != nil && have.Replicas != nil && g.Wrote(have):
 		return nil, e.removeLocal(have) // it was created, deleted and forgotten while this server caught up
 	case want == nil || have != nil && want.Revision < have.Revision:
 		return nil, nil // this server has seen something newer, before it was restarted
 	}
-	mine := want.on(self)
-	survives := have != nil && want.survives(have, self)
-	if have != nil && !survives && (want.Deleted || mine == nil || have.on(self) != nil && *have.on(self) != *mine) {
+	mine := want.ReplicaOn(self)
+	survives := have != nil && want.ContinuesFrom(have, self)
+	if have != nil && !survives && (want.Deleted || mine == nil || have.ReplicaOn(self) != nil && *have.ReplicaOn(self) != *mine) {
 		if err := e.removeLocal(have); err != nil {
 			return nil, err
 		}
 		have = nil
 	}
-	removed = want.owed(self)
+	removed = want.PendingRemovals(self)
 	if want.Deleted || mine == nil {
 		return removed, nil
 	}
-	if have != nil && have.matches(want) && e.shared.unopened[id] == nil {
+	if have != nil && have.SameRevision(want) && e.cluster.unopened[id] == nil {
 		return removed, nil
 	}
-	if err := e.record(m, have, want, survives); err != nil || want.Aside != "" {
+	if err := e.record(g, have, want, survives); err != nil || want.Aside != "" {
 		return removed, err
 	}
-	return removed, e.serveEntry(m, have, want, survives)
+	return removed, e.serveEntry(g, have, want, survives)
 }
 
-// matches reports whether an entry of the catalog is the same as one of the roster.
-func (e *entry) matches(want *entry) bool {
-	return e.Revision == want.Revision && e.Aside == want.Aside && slices.Equal(e.Replicas, want.Replicas) && slices.Equal(e.Leaving, want.Leaving)
+// SameRevision reports whether an entry of the catalog is the same as one of the roster.
+func (a *Assignment) SameRevision(want *Assignment) bool {
+	return a.Revision == want.Revision && a.Aside == want.Aside && slices.Equal(a.Replicas, want.Replicas) && slices.Equal(a.Leaving, want.Leaving)
 }
 
 // record writes a stream's new entry to the catalog. If the stream must be opened in another way, it is closed.
-func (e *Engine) record(m *meta, have, want *entry, survives bool) error {
-	if have != nil && !have.Deleted && have.Founders == nil && want.Founders != nil {
-		if err := e.convert(have, m.noted(*want)); err != nil || want.Aside == "" {
+func (e *Engine) record(g *Group, have, want *Assignment, survives bool) error {
+	if have != nil && !have.Deleted && have.InitialVoters == nil && want.InitialVoters != nil {
+		if err := e.convert(have, g.Stamp(*want)); err != nil || want.Aside == "" {
 			return err
 		}
 	}
@@ -218,71 +218,71 @@ func (e *Engine) record(m *meta, have, want *entry, survives bool) error {
 	if survives {
 		e.closeStream(want.ID) // its replica gets another number
 	}
-	return e.catalog.put(m.noted(*want))
+	return e.catalog.Put(g.Stamp(*want))
 }
 
 // serveEntry opens a stream that the catalog lists, or passes the entry to the stream if that is open.
-func (e *Engine) serveEntry(m *meta, have, want *entry, survives bool) error {
+func (e *Engine) serveEntry(g *Group, have, want *Assignment, survives bool) error {
 	e.mu.RLock()
 	t := e.tenants[want.Account]
 	e.mu.RUnlock()
 	if t == nil || t.limits.Load() == nil {
 		return nil
 	}
-	if s := e.byNumber(want.ID); s != nil && s == e.shared.unopened[want.ID] && s.fault.Load() != nil {
+	if p := e.partition(want.ID); p != nil && p == e.cluster.unopened[want.ID] && p.fault.Load() != nil {
 		e.closeStream(want.ID)
 	}
-	delete(e.shared.unopened, want.ID)
-	s := t.stream([]byte(want.Config.Name))
-	if s != nil && s.id != want.ID { // the name has been reused
-		if _, err := e.settle(m, s.id); err != nil { // carryOut will handle that one, too
+	delete(e.cluster.unopened, want.ID)
+	p := t.partition([]byte(want.Config.Name))
+	if p != nil && p.id != want.ID { // the name has been reused
+		if _, err := e.reconcile(g, p.id); err != nil { // reconcile will handle that one, too
 			return err
 		}
-		if s = t.stream([]byte(want.Config.Name)); s != nil {
-			return fmt.Errorf("stream %q of account %q is not served here: this server has another one of that name", s.name, want.Account)
+		if p = t.partition([]byte(want.Config.Name)); p != nil {
+			return fmt.Errorf("stream %q of account %q is not served here: this server has another one of that name", p.name, want.Account)
 		}
 	}
-	if s != nil {
-		s.entry.Store(want)
-		if l := s.log.Load(); l != nil {
-			l.Locate(want.locate())
+	if p != nil {
+		p.assignment.Store(want)
+		if l := p.log.Load(); l != nil {
+			l.Locate(want.Locations())
 		}
-		s.Do(s.takeSettings)
+		p.Do(p.applySettings)
 		return nil
 	}
-	s, err := t.load(want)
-	t.add(s) // if it is offline, it reports what is wrong, as after a restart
+	p, err := t.load(want)
+	t.add(p) // if it is offline, it reports what is wrong, as after a restart
 	if err != nil {
 		if !replica.IsDamage(err) { // otherwise a copy repairs it
-			e.shared.unopened[want.ID] = s
+			e.cluster.unopened[want.ID] = p
 		}
 		return fmt.Errorf("stream %q of account %q is offline: %w", want.Config.Name, want.Account, err)
 	}
-	t.restartSources(s.name)
+	t.restartSources(p.name)
 	if survives {
-		e.tasks.Go("what is left", s.tellLeft)
+		e.tasks.Go("what is left", p.logRescue)
 	}
-	begins := want.Revision == 0 || have != nil && have.Founders == nil // the group
-	if l := s.log.Load(); l != nil && begins && want.Founders[uint64(want.ID)%uint64(len(want.Founders))] == *want.on(e.shared.self) {
+	begins := want.Revision == 0 || have != nil && have.InitialVoters == nil // the group
+	if l := p.log.Load(); l != nil && begins && want.InitialVoters[uint64(want.ID)%uint64(len(want.InitialVoters))] == *want.ReplicaOn(e.cluster.self) {
 		e.tasks.Go("first election", l.Campaign) // clients are waiting for it
 	}
 	return nil
 }
 
 // removeLocal removes everything that this server has of a stream. It is only for a replica that the roster has listed,
-// and that a command has deleted or moved away: see mustYield.
-func (e *Engine) removeLocal(have *entry) error {
-	delete(e.shared.unopened, have.ID)
+// and that a command has deleted or moved away: see IsUnrelatedTo.
+func (e *Engine) removeLocal(have *Assignment) error {
+	delete(e.cluster.unopened, have.ID)
 	deleted := *have
 	if !have.Deleted {
 		deleted.Deleted = true
-		if err := e.catalog.put(e.meta().noted(deleted)); err != nil {
+		if err := e.catalog.Put(e.group().Stamp(deleted)); err != nil {
 			return err
 		}
 		e.log.Info(fmt.Sprintf("Removing stream %q of account %q from this server: it was deleted, or has moved to other servers", have.Config.Name, have.Account))
 	}
-	if s := e.byNumber(have.ID); s != nil {
-		s.tenant.drop(s)
+	if p := e.partition(have.ID); p != nil {
+		p.tenant.drop(p)
 		return nil
 	}
 	return e.discard(&deleted)
@@ -296,7 +296,7 @@ const (
 
 // HandOver is called when the server will end soon: it continues to run, but others lead its streams.
 func (e *Engine) HandOver() {
-	if e.shared == nil {
+	if e.cluster == nil {
 		return
 	}
 	e.mu.RLock()
@@ -307,25 +307,25 @@ func (e *Engine) HandOver() {
 
 // handOver makes other servers lead what this one leads, so that clients do not have to wait for elections.
 func (e *Engine) handOver(tenants map[string]*tenant) {
-	m := e.meta()
-	if m != nil && m.leads.Load() {
-		m.log.HandOver()
+	g := e.group()
+	if g != nil && g.leads.Load() {
+		g.log.HandOver()
 	}
-	var leading []*Stream
+	var leading []*Partition
 	for _, t := range tenants {
-		for _, s := range t.list() {
-			if l := s.log.Load(); l != nil && s.leads.Load() && s.hasSuccessor() {
-				leading = append(leading, s)
-				if s.quiet() {
+		for _, p := range t.list() {
+			if l := p.log.Load(); l != nil && p.leads.Load() && p.hasSuccessor() {
+				leading = append(leading, p)
+				if p.isIdle() {
 					l.HandOver()
 					continue
 				}
-				s.ask(func() { s.leader.handOver(l.HandOver) }, func(*jsapi.Error) {})
+				p.ask(func() { p.leader.handOver(l.HandOver) }, func(*jsapi.Error) {})
 			}
 		}
 	}
 	leads := func() bool {
-		return m != nil && m.leads.Load() || slices.ContainsFunc(leading, func(s *Stream) bool { return s.leads.Load() })
+		return g != nil && g.leads.Load() || slices.ContainsFunc(leading, func(p *Partition) bool { return p.leads.Load() })
 	}
 	for until := time.Now().Add(handOverMax); leads() && len(e.o.Members.Peers()) > 0 && time.Now().Before(until); {
 		time.Sleep(handOverLook)
@@ -336,35 +336,35 @@ func (e *Engine) handOver(tenants map[string]*tenant) {
 // leader if it is about the list of streams.
 func (t *tenant) answers(to *jsapi.Address) bool {
 	e := t.engine
-	if e.shared == nil || !t.answersAll() { // only clients of this server send requests
+	if e.cluster == nil || !t.answersAll() { // only clients of this server send requests
 		return true
 	}
-	m := e.meta()
-	if to.Call == jsapi.MetaRescueCall && m != nil && !e.led(m.log, nil) {
+	g := e.group()
+	if to.Call == jsapi.MetaRescueCall && g != nil && !e.led(g.log, nil) {
 		return true
 	}
 	if ofStream(to) {
-		if s := t.stream([]byte(to.Stream)); s != nil {
-			return s.leads.Load()
+		if p := t.partition([]byte(to.Stream)); p != nil {
+			return p.leads.Load()
 		}
-		return m != nil && m.leads.Load() && m.named(t.account.Name, to.Stream) == nil && !m.meets() // the meta leader answers that the stream does not exist
+		return g != nil && g.leads.Load() && g.Lookup(t.account.Name, to.Stream) == nil && !g.isMerging() // the meta leader answers that the stream does not exist
 	}
-	return m != nil && m.leads.Load() && !m.meets()
+	return g != nil && g.leads.Load() && !g.isMerging()
 }
 
 // ofStream reports whether the leader of a stream answers a call, and not the meta leader.
 func ofStream(to *jsapi.Address) bool {
-	return to.Stream != "" && !slices.Contains(aboutRoster, to.Call)
+	return to.Stream != "" && !slices.Contains(metadataCalls, to.Call)
 }
 
-// aboutRoster are the calls that change or show the list of streams.
-var aboutRoster = []jsapi.Call{
+// metadataCalls are the calls that change or show the list of streams.
+var metadataCalls = []jsapi.Call{
 	jsapi.AccountInfo, jsapi.StreamCreate, jsapi.StreamDelete, jsapi.StreamNames, jsapi.StreamList,
 	jsapi.StreamPeerRemove, jsapi.StreamPeerEvacuate, jsapi.StreamCancelMove, jsapi.AccountStreamMove, jsapi.AccountStreamCancelMove,
 }
 
 // owns reports whether a group of the journal belongs to the servers, not to a stream.
-func (s *shared) owns(id journal.ID) bool {
-	m := s.meta.Load()
-	return id == consensus.VotesGroup || m != nil && id == m.id
+func (s *cluster) owns(id journal.ID) bool {
+	g := s.group.Load()
+	return id == consensus.VotesGroup || g != nil && id == g.id
 }

@@ -81,7 +81,7 @@ func (f *flock) start(self consensus.Node, fs *disk.Mem) {
 			f.options(o)
 		}
 		if !f.finds {
-			o.Members.Founders = []consensus.Node{1, 2, 3}
+			o.Members.InitialVoters = []consensus.Node{1, 2, 3}
 		}
 	})
 	f.mu.Lock()
@@ -110,7 +110,7 @@ func (f *flock) peers(self consensus.Node) (list []jetstream.Peer) {
 			p := w.engine.Self()
 			f.mu.Lock()
 			if other == f.older {
-				p.Level = 0
+				p.Version = 0
 			}
 			f.mu.Unlock()
 			p.Leaving = f.leaving.Load() == uint64(other)

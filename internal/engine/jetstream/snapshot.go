@@ -32,7 +32,7 @@ const (
 	interestWait = 2 * time.Second // for the client to subscribe
 	flowWait     = 5 * time.Second // for the client to confirm something
 
-	snapshotPiece = 256 << 10 // read by the stream's loop at once
+	backupPiece = 256 << 10 // read by the stream's loop at once
 )
 
 var (
@@ -42,7 +42,7 @@ var (
 
 // backup is the archive of a stream that is being sent to a client.
 type backup struct {
-	stream  *Stream
+	stream  *Partition
 	client  *local.Client
 	to, ack string
 	chunk   []byte
@@ -55,7 +55,7 @@ type backup struct {
 	woken     chan struct{} // has one place: the client has confirmed something
 }
 
-func (r *request) snapshotStream() {
+func (r *request) backupStream() {
 	var q jsapi.SnapshotRequest
 	if len(r.msg.Payload) == 0 {
 		r.fail(jsapi.ErrBadRequest)
@@ -64,9 +64,9 @@ func (r *request) snapshotStream() {
 	if !r.decode(&q) {
 		return
 	}
-	s := r.stream()
+	p := r.partition()
 	switch {
-	case s == nil:
+	case p == nil:
 		return
 	case q.DeliverSubject == "":
 		r.fail(jsapi.ErrBadRequest)
@@ -75,7 +75,7 @@ func (r *request) snapshotStream() {
 		r.fail(jsapi.ErrSnapshotDeliverSubjectInvalid)
 		return
 	}
-	r.on(s, func() { r.beginSnapshot(s, &q) })
+	r.on(p, func() { r.beginBackup(p, &q) })
 }
 
 func or(n, usual int) int {
@@ -85,16 +85,16 @@ func or(n, usual int) int {
 	return n
 }
 
-// beginSnapshot records the current state. It runs in the loop.
-func (r *request) beginSnapshot(s *Stream, q *jsapi.SnapshotRequest) {
-	t, info, begun, who := s.tenant, s.info(false), time.Now().UTC(), r.client()
+// beginBackup records the current state. It runs in the loop.
+func (r *request) beginBackup(p *Partition, q *jsapi.SnapshotRequest) {
+	t, info, begun, who := p.tenant, p.info(false), time.Now().UTC(), r.client()
 	b := &backup{
-		stream: s, to: q.DeliverSubject, ack: snapshotAck + s.name + "." + newID() + ".",
+		stream: p, to: q.DeliverSubject, ack: snapshotAck + p.name + "." + newID() + ".",
 		size: min(max(or(q.ChunkSize, chunkUsual), chunkMin), chunkMax), window: min(max(or(q.WindowSize, windowUsual), 1), windowMax), woken: make(chan struct{}, 1),
 	}
 	var consumers []*archive.Consumer
 	if !q.NoConsumers {
-		for _, c := range s.leader.visible() {
+		for _, c := range p.leader.visible() {
 			config := c.Saved.Config.FitTo(&info.Config)
 			consumers = append(consumers, &archive.Consumer{Name: c.Name, Config: config, Positions: c.dispatch.Positions()})
 		}
@@ -106,15 +106,15 @@ func (r *request) beginSnapshot(s *Stream, q *jsapi.SnapshotRequest) {
 		default:
 		}
 	})
-	started := s.engine.tasks.Go("backup", func(ctx context.Context) {
+	started := p.engine.tasks.Go("backup", func(ctx context.Context) {
 		b.awaitClient(ctx, listens)
 		watch.Stop()
 		failed := b.send(ctx, &info.State, consumers)
-		done := &jsapi.SnapshotComplete{Event: newEvent(jsapi.TypeSnapshotComplete), Stream: s.name, Start: begun, End: time.Now().UTC(), Client: who, Domain: s.engine.o.Domain}
+		done := &jsapi.SnapshotComplete{Event: newEvent(jsapi.TypeSnapshotComplete), Stream: p.name, Start: begun, End: time.Now().UTC(), Client: who, Domain: p.engine.o.Domain}
 		if failed != nil {
-			done.Error = s.engine.outward(failed)
+			done.Error = p.engine.publicText(failed)
 		}
-		t.client.Publish(jsapi.SubjectSnapshotComplete+s.name, "", nil, marshal(done))
+		t.client.Publish(jsapi.SubjectSnapshotComplete+p.name, "", nil, marshal(done))
 	})
 	if !started {
 		watch.Stop()
@@ -122,8 +122,8 @@ func (r *request) beginSnapshot(s *Stream, q *jsapi.SnapshotRequest) {
 		return
 	}
 	r.answer(&jsapi.SnapshotResponse{Response: r.head(nil), Config: &info.Config, State: &info.State})
-	t.client.Publish(jsapi.SubjectSnapshotCreate+s.name, "", nil, marshal(&jsapi.SnapshotCreate{
-		Event: newEvent(jsapi.TypeSnapshotCreate), Stream: s.name, State: info.State, Client: who, Domain: s.engine.o.Domain,
+	t.client.Publish(jsapi.SubjectSnapshotCreate+p.name, "", nil, marshal(&jsapi.SnapshotCreate{
+		Event: newEvent(jsapi.TypeSnapshotCreate), Stream: p.name, State: info.State, Client: who, Domain: p.engine.o.Domain,
 	}))
 }
 
@@ -156,7 +156,7 @@ func (b *backup) send(ctx context.Context, state *jsapi.StreamState, consumers [
 	case errors.Is(err, errNoFlow):
 		header = []byte("NATS/1.0 408 No Flow Response\r\n\r\n")
 	case err != nil:
-		header = fmt.Appendf(nil, "NATS/1.0 500 %s\r\n\r\n", strings.NewReplacer("\r", " ", "\n", " ").Replace(b.stream.engine.outward(err)))
+		header = fmt.Appendf(nil, "NATS/1.0 500 %s\r\n\r\n", strings.NewReplacer("\r", " ", "\n", " ").Replace(b.stream.engine.publicText(err)))
 	default:
 		if len(b.chunk) > 0 {
 			b.client.Publish(b.to, "", nil, b.chunk)
@@ -173,7 +173,7 @@ func (b *backup) send(ctx context.Context, state *jsapi.StreamState, consumers [
 // write writes the archive: the current messages and, if new messages replace old ones, also those that arrive until it
 // is complete. Otherwise, the archive could contain neither the old nor the new message of some subjects.
 func (b *backup) write(ctx context.Context, state *jsapi.StreamState, consumers []*archive.Consumer) error {
-	s, config := b.stream, b.stream.entry.Load().Config
+	p, config := b.stream, b.stream.assignment.Load().Config
 	replaces := config.MaxMsgsPer > 0 || config.AllowRollup
 	w := archive.NewWriter(backupWriter{b, ctx}, time.Now())
 	saved := *state
@@ -189,18 +189,18 @@ func (b *backup) write(ctx context.Context, state *jsapi.StreamState, consumers 
 	var piece []byte
 	for next, more := state.FirstSeq, true; more; {
 		piece = piece[:0]
-		err := s.inLoop(func() (err error) {
-			if s.ended != nil {
-				return s.ended
+		err := p.inLoop(func() (err error) {
+			if p.ended != nil {
+				return p.ended
 			}
-			next, err = s.replica.Store.Walk(next, func(m *stream.Message, _ []byte) bool {
-				if len(piece) >= snapshotPiece || m.Seq > state.LastSeq && !replaces {
+			next, err = p.replica.Store.Walk(next, func(m *stream.Message, _ []byte) bool {
+				if len(piece) >= backupPiece || m.Seq > state.LastSeq && !replaces {
 					return false
 				}
 				piece = archive.AppendMessage(piece, m)
 				return true
 			})
-			more = next <= s.replica.Store.Last() && (next <= state.LastSeq || replaces)
+			more = next <= p.replica.Store.Last() && (next <= state.LastSeq || replaces)
 			return err
 		})
 		if err == nil {

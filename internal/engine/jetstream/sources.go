@@ -12,11 +12,11 @@ import (
 	"dunlin/internal/proto/wire"
 )
 
-// copyFrom makes the leader copy the streams that a configuration names. Sources that have not changed continue.
-func (l *leader) copyFrom(c *jsapi.StreamConfig) {
-	s, old := l.stream, l.sources
+// startSources makes the leader copy the streams that a configuration names. Sources that have not changed continue.
+func (l *leader) startSources(c *jsapi.StreamConfig) {
+	p, old := l.stream, l.sources
 	l.sources = nil
-	to := &sourcing.Target{Host: (*target)(s), Stream: s.name, Domain: s.engine.o.Domain, Client: s.tenant.client, Log: s.engine.log, API: s.engine.apiOf}
+	to := &sourcing.Target{Host: (*target)(p), Stream: p.name, Domain: p.engine.o.Domain, Client: p.tenant.client, Log: p.engine.log, API: p.engine.apiOf}
 	add := func(config *jsapi.StreamSource, mirror bool) {
 		for i, from := range old {
 			if from != nil && from.Copies(config, mirror) {
@@ -26,7 +26,7 @@ func (l *leader) copyFrom(c *jsapi.StreamConfig) {
 		}
 		from, err := sourcing.New(to, config, mirror)
 		if err != nil {
-			s.engine.log.Error(fmt.Sprintf("Stream %q cannot copy from %q: %v", s.name, config.Name, err))
+			p.engine.log.Error(fmt.Sprintf("Stream %q cannot copy from %q: %v", p.name, config.Name, err))
 			return
 		}
 		l.sources = append(l.sources, from)
@@ -63,13 +63,13 @@ func (l *leader) deleteSources() {
 // restartSources makes the account's streams retry copying the stream with this name, which was just created, or all
 // their sources if name is "".
 func (t *tenant) restartSources(name string) {
-	for _, s := range t.list() {
-		c := s.entry.Load().Config
+	for _, p := range t.list() {
+		c := p.assignment.Load().Config
 		if c.Mirror == nil && len(c.Sources) == 0 {
 			continue
 		}
-		(*target)(s).Do(func() {
-			for _, from := range s.leader.sources {
+		(*target)(p).Do(func() {
+			for _, from := range p.leader.sources {
 				if name == "" || from.Of(name) {
 					from.Restart()
 				}
@@ -79,7 +79,7 @@ func (t *tenant) restartSources(name string) {
 }
 
 // target is the stream as its sources use it. They end with its leader.
-type target Stream
+type target Partition
 
 // Receive implements sourcing.Host.
 func (t *target) Receive(from *sourcing.Source, run []wire.Msg, sub *sublist.Sub, b *sublist.Batch) int {
@@ -89,17 +89,17 @@ func (t *target) Receive(from *sourcing.Source, run []wire.Msg, sub *sublist.Sub
 	if in.closed || !in.copies.Add(from, run, sub) {
 		return 0
 	}
-	in.promise((*Stream)(t), b)
+	in.requestFlush((*Partition)(t), b)
 	return len(run)
 }
 
 // Do implements sourcing.Host.
 func (t *target) Do(run func()) {
-	(*Stream)(t).enqueue(nil, op{run: run, refuse: func(*jsapi.Error) {}})
+	(*Partition)(t).enqueue(nil, op{run: run, refuse: func(*jsapi.Error) {}})
 }
 
 // Now implements sourcing.Host.
-func (t *target) Now() int64 { return (*Stream)(t).now() }
+func (t *target) Now() int64 { return (*Partition)(t).now() }
 
 // Copied implements sourcing.Host.
 func (t *target) Copied(key string) stream.Position { return t.replica.Machine.Copied(key) }
@@ -109,7 +109,7 @@ func (t *target) Propose(command []byte, applied func(*stream.Outcome)) *jsapi.E
 	if why := t.leader.noSpace(); why != nil {
 		return why
 	}
-	if most, near := (*Stream)(t).share(); near {
+	if most, near := (*Partition)(t).allowance(); near {
 		command = stream.Within(nil, command, most)
 	}
 	at, err := t.replica.Log.Propose(command, journal.Publish)
@@ -117,13 +117,13 @@ func (t *target) Propose(command []byte, applied func(*stream.Outcome)) *jsapi.E
 		t.engine.reclaim() // the log may be full of commands that a checkpoint already covers
 		return t.engine.refusal(err)
 	}
-	t.leader.flights = append(t.leader.flights, flight{at: at, copied: applied})
+	t.leader.proposals = append(t.leader.proposals, proposal{at: at, copied: applied})
 	return nil
 }
 
 // AfterProposed implements sourcing.Host.
 func (t *target) AfterProposed(run func()) {
-	flights := t.leader.flights
+	flights := t.leader.proposals
 	if len(flights) == 0 {
 		run()
 		return
@@ -139,6 +139,6 @@ func (t *target) AfterProposed(run func()) {
 // Send implements sourcing.Host.
 func (t *target) Send(subject, header []byte) {
 	t.pub.MayControl = perm.IsFlowControl(subject) // the other side chose the subject
-	(*Stream)(t).send(subject, nil, header, nil)
+	(*Partition)(t).send(subject, nil, header, nil)
 	t.pub.MayControl = false
 }

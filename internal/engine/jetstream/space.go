@@ -26,7 +26,7 @@ type vanishError struct{ error }
 // file.
 const sparedMax = 128 << 20
 
-func (e *Engine) spared() int64 {
+func (e *Engine) diskReserve() int64 {
 	size, err := e.o.FS.Size(e.o.Dir)
 	if err != nil {
 		return sparedMax
@@ -44,18 +44,18 @@ const (
 // diskFull reports that there is no space for messages. If another program has used up the rest, messages accepted
 // earlier wait in memory until they can be written to their segment.
 func (e *Engine) diskFull() bool {
-	now, s := e.clock.now(), &e.space
+	now, s := e.clock.Now(), &e.space
 	if now < s.looked.Load()+lookAgain && !s.full.Load() {
 		return false
 	}
 	s.looked.Store(now)
 	free, err := e.o.FS.Free(e.o.Dir)
-	full := err == nil && free < sparedMax && free < e.spared() // the next write will return the same error
+	full := err == nil && free < sparedMax && free < e.diskReserve() // the next write will return the same error
 	if s.full.Swap(full) != full {
 		if full {
 			e.log.Error(fmt.Sprintf("The disk of %s is full: streams accept no messages until more than %s are free; now %s are. "+
-				"Delete messages or other files, or enlarge the disk. Reading, acknowledging and deleting still work", e.o.Dir, megabytes(e.spared()), megabytes(free)))
-			e.tellFull()
+				"Delete messages or other files, or enlarge the disk. Reading, acknowledging and deleting still work", e.o.Dir, megabytes(e.diskReserve()), megabytes(free)))
+			e.adviseDiskFull()
 		} else {
 			e.log.Info("The disk has free space again; streams accept messages")
 		}
@@ -88,10 +88,10 @@ func (e *Engine) stalled(full error) {
 	}
 }
 
-// folderGone reports that the streams' folder was removed, or hidden by a mount. Writes to open files still succeed
+// dirGone reports that the streams' folder was removed, or hidden by a mount. Writes to open files still succeed
 // then, but the next start would not find them.
-func (e *Engine) folderGone() bool {
-	now, s := e.clock.now(), &e.space
+func (e *Engine) dirGone() bool {
+	now, s := e.clock.Now(), &e.space
 	last := s.held.Load()
 	if now < last+holdAgain || !s.held.CompareAndSwap(last, now) {
 		return s.gone.Load() != nil
@@ -115,11 +115,11 @@ func (e *Engine) Refusing() error {
 	switch {
 	case failed != nil && !errors.Is(failed, journal.ErrFull):
 		return failed
-	case e.folderGone():
+	case e.dirGone():
 		return fmt.Errorf("the folder of the streams is gone: %w", e.space.gone.Load())
 	case e.diskFull():
 		free, _ := e.o.FS.Free(e.o.Dir) // diskFull has just succeeded in reading it
-		return fmt.Errorf("the disk of %s is full: %s are free, and %s are kept for acknowledgements and deletes", e.o.Dir, megabytes(free), megabytes(e.spared()))
+		return fmt.Errorf("the disk of %s is full: %s are free, and %s are kept for acknowledgements and deletes", e.o.Dir, megabytes(free), megabytes(e.diskReserve()))
 	}
 	return failed
 }
@@ -130,7 +130,7 @@ func (e *Engine) warnOfSpace() {
 	if err != nil || e.diskFull() { // which has reported it
 		return
 	}
-	if spared := e.spared(); free < 2*spared {
+	if spared := e.diskReserve(); free < 2*spared {
 		e.log.Warn(fmt.Sprintf("The disk of %s is nearly full: %s are free, and streams accept no messages once less than %s are. "+
 			"Delete messages or other files, or enlarge the disk", e.o.Dir, megabytes(free), megabytes(spared)))
 	}

@@ -23,52 +23,52 @@ import (
 	"dunlin/internal/proto/wire"
 )
 
-// Stream is one stream of an account.
-type Stream struct {
-	engine    *Engine
-	tenant    *tenant
-	id        journal.ID
-	name      string
-	entry     atomic.Pointer[entry]
-	taking    taking
-	giving    giving
-	used      usage
-	leads     atomic.Bool                      // whether this server leads it
-	log       atomic.Pointer[consensus.Log]    // nil if the stream is not replicated
-	ledSince  atomic.Int64                     // Unix time in ns; 0 while another server leads it
-	lostAt    atomic.Int64                     // when it stopped leading, until another server leads or that is reported
-	ledIn     atomic.Uint64                    // the last term in which this server led
-	settledAt atomic.Uint64                    // the revision of the entry whose replicas the group has, plus one
-	ledWith   atomic.Uint64                    // the revision of the settings in the log, when the leader last checked
-	fault     atomic.Pointer[jsapi.Error]      // that has stopped it, for goroutines other than its loop
-	refused   atomic.Uint64                    // publishes that this server answered with an error
-	asleep    atomic.Pointer[sysapi.JszStream] // the details of an idle stream, so that monitoring does not open its files
+// Partition is one stream of an account.
+type Partition struct {
+	engine         *Engine
+	tenant         *tenant
+	id             journal.ID
+	name           string
+	assignment     atomic.Pointer[Assignment]
+	subs           ingestSubs
+	directGets     directGets
+	used           usage
+	leads          atomic.Bool                      // whether this server leads it
+	log            atomic.Pointer[consensus.Log]    // nil if the stream is not replicated
+	ledSince       atomic.Int64                     // Unix time in ns; 0 while another server leads it
+	lostAt         atomic.Int64                     // when it stopped leading, until another server leads or that is reported
+	ledIn          atomic.Uint64                    // the last term in which this server led
+	settledAt      atomic.Uint64                    // the revision of the entry whose replicas the group has, plus one
+	loggedRevision atomic.Uint64                    // the revision of the settings in the log, when the leader last checked
+	fault          atomic.Pointer[jsapi.Error]      // that has stopped it, for goroutines other than its loop
+	refused        atomic.Uint64                    // publishes that this server answered with an error
+	idleDetail     atomic.Pointer[sysapi.JszStream] // the details of an idle stream, so that monitoring does not open its files
 
-	inbox   inbox
-	arrived arrivedCalls
-	asked   atomic.Int64 // bytes of waiting direct gets
-	drained sync.Cond
-	again   sync.Cond // wakes the waiting loop
-	due     date      // for the wheel
+	inbox       inbox
+	arrived     arrivedCalls
+	directBytes atomic.Int64 // bytes of waiting direct gets
+	drained     sync.Cond
+	woken       sync.Cond // wakes the waiting loop
+	deadline    Deadline  // for the wheel
 
 	// Only the loop may use the following fields.
-	replica    *replica.Replica
-	leader     *leader      // nil while another server leads, and after the stream has ended
-	ended      *jsapi.Error // why the stream no longer does anything
-	pub        *broker.Publisher
-	work       work
-	ops        []op
-	batches    uint64 // number of the last one that was applied, like all before it
-	lastPassed uint64 // number of the last one that was applied or refused
-	saveAt     int64  // not earlier, because the last checkpoint has failed
-	worked     int64  // when there was last something to do
-	handOverAt int64  // not earlier: something in the files is damaged
-	restUntil  int64  // when the machine has something to do; 0: never
-	planned    int64  // when the wheel will wake the stream
-	toDo       unfinished
-	tally      tally  // of the replicas, if this server leads
-	question   *audit // from the leader; nil if it was answered
-	answered   uint64 // index of the last answer; 0 after a copy
+	replica      *replica.Replica
+	leader       *leader      // nil while another server leads, and after the stream has ended
+	ended        *jsapi.Error // why the stream no longer does anything
+	pub          *broker.Publisher
+	work         work
+	ops          []op
+	appliedBatch uint64 // number of the last one that was applied, like all before it
+	lastBatch    uint64 // number of the last one that was applied or refused
+	saveAt       int64  // not earlier, because the last checkpoint has failed
+	lastWork     int64  // when there was last something to do
+	handOverAt   int64  // not earlier: something in the files is damaged
+	idleUntil    int64  // when the machine has something to do; 0: never
+	planned      int64  // when the wheel will wake the stream
+	startup      startupWork
+	tally        auditTally // of the replicas, if this server leads
+	pendingAudit *audit     // from the leader; nil if it was answered
+	answered     uint64     // index of the last answer; 0 after a copy
 
 	prefix  []byte // of acknowledgements
 	acks    []byte // waiting for more to the same client
@@ -77,165 +77,165 @@ type Stream struct {
 	tail    []byte
 }
 
-func (s *Stream) date() *date { return &s.due }
+func (p *Partition) Deadline() *Deadline { return &p.deadline }
 
 // refuse tells a publisher that a message was not stored.
-func (s *Stream) refuse(reply []byte, err *jsapi.Error) {
-	s.refused.Add(1)
-	s.send(reply, nil, nil, marshal(&jsapi.PubAckResponse{Error: err, PubAck: &jsapi.PubAck{Stream: s.name}}))
+func (p *Partition) refuse(reply []byte, err *jsapi.Error) {
+	p.refused.Add(1)
+	p.send(reply, nil, nil, marshal(&jsapi.PubAckResponse{Error: err, PubAck: &jsapi.PubAck{Stream: p.name}}))
 }
 
 // refusal is the error for clients if the log does not accept a command.
 func (e *Engine) refusal(err error) *jsapi.Error {
-	return jsapi.ErrStreamStoreFailed.With(e.outward(err))
+	return jsapi.ErrStreamStoreFailed.With(e.publicText(err))
 }
 
-// outward converts err for clients: it hides the path of the server's files.
-func (e *Engine) outward(err error) string {
+// publicText converts err for clients: it hides the path of the server's files.
+func (e *Engine) publicText(err error) string {
 	return strings.ReplaceAll(err.Error(), e.o.Dir+string(filepath.Separator), "")
 }
 
 // Do implements replica.Host.
-func (s *Stream) Do(run func()) {
-	s.enqueue(nil, op{run: run, refuse: func(*jsapi.Error) { run() }})
+func (p *Partition) Do(run func()) {
+	p.enqueue(nil, op{run: run, refuse: func(*jsapi.Error) { run() }})
 }
 
 // Changed implements replica.Host.
-func (s *Stream) Changed(before, now replica.State, err error) {
+func (p *Partition) Changed(before, now replica.State, err error) {
 	switch now {
 	case replica.Active, replica.ReadOnly:
-		s.restUntil = 0
-		s.asleep.Store(nil)
+		p.idleUntil = 0
+		p.idleDetail.Store(nil)
 	case replica.Offline:
 		if before != replica.Opening { // otherwise, the caller gets the error
-			s.engine.log.Error(fmt.Sprintf("Stream %q of account %q is offline: %v", s.name, s.tenant.account.Name, err))
+			p.engine.log.Error(fmt.Sprintf("Stream %q of account %q is offline: %v", p.name, p.tenant.account.Name, err))
 		}
-		s.ended = jsapi.ErrStreamOfflineReason.With(s.engine.outward(err))
-		s.fault.Store(s.ended)
-		s.engine.wheel.wake(s, 0)
-		if s.replicated() && (replica.IsDamage(err) || errors.Is(err, errDiffers)) {
-			s.engine.tasks.Go("repair", s.repair)
+		p.ended = jsapi.ErrStreamOfflineReason.With(p.engine.publicText(err))
+		p.fault.Store(p.ended)
+		p.engine.scheduler.Set(p, 0)
+		if p.Replicated() && (replica.IsDamage(err) || errors.Is(err, errDiffers)) {
+			p.engine.tasks.Go("repair", p.repair)
 		}
 	}
 }
 
-// obey makes the stream lead in a term, or follow if the term is 0.
-func (s *Stream) obey(term uint64) {
-	s.follow(consumer.LeadershipChange, jsapi.ErrClusterNotAvail)
-	if s.arrived.clear(); term > 0 {
-		s.ledIn.Store(term)
-		s.ledSince.Store(time.Now().UnixNano())
+// setTerm makes the stream lead in a term, or follow if the term is 0.
+func (p *Partition) setTerm(term uint64) {
+	p.stepDown(consumer.LeadershipChange, jsapi.ErrClusterNotAvail)
+	if p.arrived.clear(); term > 0 {
+		p.ledIn.Store(term)
+		p.ledSince.Store(time.Now().UnixNano())
 	}
-	if was := s.leads.Swap(term > 0); term > 0 && s.ended == nil {
-		s.lead(term)
-		s.lostAt.Store(0)
-		s.tellLeader()
-	} else if s.ledSince.Store(0); was && term == 0 {
-		s.lostAt.Store(s.now())
+	if was := p.leads.Swap(term > 0); term > 0 && p.ended == nil {
+		p.becomeLeader(term)
+		p.lostAt.Store(0)
+		p.adviseLeader()
+	} else if p.ledSince.Store(0); was && term == 0 {
+		p.lostAt.Store(p.now())
 	}
-	if s.replicated() {
-		if s.takeSettings(); term == 0 {
-			s.subscribe(nil)
+	if p.Replicated() {
+		if p.applySettings(); term == 0 {
+			p.subscribe(nil)
 		}
 	}
 }
 
 // freeze stops a stream whose log has failed: nothing changes until the server is restarted, but messages can still be
 // read.
-func (s *Stream) freeze(err error) {
+func (p *Partition) freeze(err error) {
 	if !errors.Is(err, journal.ErrClosed) { // otherwise the server is shutting down
-		s.engine.log.Error(fmt.Sprintf("Stream %q of account %q is read-only until the server is restarted: %v", s.name, s.tenant.account.Name, err))
+		p.engine.log.Error(fmt.Sprintf("Stream %q of account %q is read-only until the server is restarted: %v", p.name, p.tenant.account.Name, err))
 	}
-	why := s.engine.refusal(err)
-	s.fault.Store(why)
-	s.replica.Fail(err)
-	if l := s.leader; l != nil {
-		l.refuseFlights(why)
+	why := p.engine.refusal(err)
+	p.fault.Store(why)
+	p.replica.Fail(err)
+	if l := p.leader; l != nil {
+		l.refuseProposals(why)
 		l.endSources()
 	}
-	s.passed(0)
-	s.replica.DelayErasing(why)
+	p.finishBatch(0)
+	p.replica.DelayErasing(why)
 }
 
 // close closes a stream whose account may no longer use it. Afterwards, its files contain everything from the log.
-func (s *Stream) close(why *jsapi.Error) error {
-	s.follow(consumer.LeadershipChange, why)
-	s.ended = why
-	s.engine.wheel.wake(s, 0)
-	s.holds(0, 0)
-	err := s.replica.Close()
+func (p *Partition) close(why *jsapi.Error) error {
+	p.stepDown(consumer.LeadershipChange, why)
+	p.ended = why
+	p.engine.scheduler.Set(p, 0)
+	p.setUsage(0, 0)
+	err := p.replica.Close()
 	if err != nil {
-		s.engine.log.Warn(fmt.Sprintf("Stream %q was not closed cleanly: %v", s.name, err))
+		p.engine.log.Warn(fmt.Sprintf("Stream %q was not closed cleanly: %v", p.name, err))
 	}
 	return err
 }
 
 // delete ends a deleted stream, and removes its data. It runs in the loop.
-func (s *Stream) delete() {
-	if l := s.leader; l != nil {
+func (p *Partition) delete() {
+	if l := p.leader; l != nil {
 		for _, c := range l.consumers() {
 			if !c.Saved.Config.Direct {
-				s.tenant.consumerAction("delete", c)
+				p.tenant.adviseConsumer("delete", c)
 			}
 		}
 		l.deleteSources()
 	}
-	s.follow(consumer.ConsumerDeleted, jsapi.ErrStreamNotFound)
-	s.ended = jsapi.ErrStreamNotFound
-	s.engine.wheel.wake(s, 0)
-	s.pub.FlushAll()
-	s.holds(0, 0)
-	if err := s.replica.Delete(); err != nil {
-		s.engine.log.Warn(fmt.Sprintf("Files of the deleted stream %q are left behind: %v", s.name, err))
+	p.stepDown(consumer.ConsumerDeleted, jsapi.ErrStreamNotFound)
+	p.ended = jsapi.ErrStreamNotFound
+	p.engine.scheduler.Set(p, 0)
+	p.pub.FlushAll()
+	p.setUsage(0, 0)
+	if err := p.replica.Delete(); err != nil {
+		p.engine.log.Warn(fmt.Sprintf("Files of the deleted stream %q are left behind: %v", p.name, err))
 	}
 }
 
-// taking holds the subscriptions by which a stream receives messages. An update may happen while the server is
+// ingestSubs holds the subscriptions by which a stream receives messages. An update may happen while the server is
 // stopping.
-type taking struct {
-	mu   sync.Mutex
-	subs []*sublist.Sub
-	over bool
+type ingestSubs struct {
+	mu      sync.Mutex
+	subs    []*sublist.Sub
+	stopped bool
 }
 
 // subscribe makes the stream receive messages of exactly these subjects. Subjects that were already there have no gap.
-func (s *Stream) subscribe(subjects []string) {
+func (p *Partition) subscribe(subjects []string) {
 	var at []string
 	for _, subj := range subjects {
-		at = append(at, s.engine.addresses(subj)...)
+		at = append(at, p.engine.addresses(subj)...)
 	}
-	s.taking.change(s, at)
-	s.tenant.account.Tell(false)
+	p.subs.set(p, at)
+	p.tenant.account.Tell(false)
 }
 
 // unsubscribe stops the stream from receiving messages.
-func (s *Stream) unsubscribe() {
-	s.taking.mu.Lock()
-	s.taking.over = true
-	s.taking.mu.Unlock()
-	s.subscribe(nil)
-	s.giving.stop(s)
+func (p *Partition) unsubscribe() {
+	p.subs.mu.Lock()
+	p.subs.stopped = true
+	p.subs.mu.Unlock()
+	p.subscribe(nil)
+	p.directGets.stop(p)
 }
 
 // resubscribe undoes unsubscribe.
-func (s *Stream) resubscribe() {
-	s.taking.mu.Lock()
-	s.taking.over = false
-	s.taking.mu.Unlock()
-	s.giving.mu.Lock()
-	s.giving.over = false
-	s.giving.mu.Unlock()
-	s.subscribe(s.entry.Load().Config.Subjects)
-	s.giveDirect()
+func (p *Partition) resubscribe() {
+	p.subs.mu.Lock()
+	p.subs.stopped = false
+	p.subs.mu.Unlock()
+	p.directGets.mu.Lock()
+	p.directGets.stopped = false
+	p.directGets.mu.Unlock()
+	p.subscribe(p.assignment.Load().Config.Subjects)
+	p.updateDirectSubs()
 }
 
-func (t *taking) change(s *Stream, subjects []string) {
+func (t *ingestSubs) set(p *Partition, subjects []string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.over {
+	if t.stopped {
 		subjects = nil
 	}
-	account, old := s.tenant.account, t.subs
+	account, old := p.tenant.account, t.subs
 	t.subs = nil
 	for _, subj := range subjects {
 		if i := slices.IndexFunc(old, func(sub *sublist.Sub) bool { return sub.Subject() == subj }); i >= 0 {
@@ -243,7 +243,7 @@ func (t *taking) change(s *Stream, subjects []string) {
 			old = slices.Delete(old, i, i+1)
 			continue
 		}
-		sub := sublist.NewSub(s, []byte(subj), nil, nil)
+		sub := sublist.NewSub(p, []byte(subj), nil, nil)
 		t.subs = append(t.subs, sub)
 		account.Subscribe(sub)
 	}
@@ -253,17 +253,17 @@ func (t *taking) change(s *Stream, subjects []string) {
 }
 
 // serve makes the stream receive messages according to its configuration.
-func (s *Stream) serve(c *jsapi.StreamConfig) {
-	if s.replicated() {
-		s.Do(s.takeSettings)
+func (p *Partition) serve(c *jsapi.StreamConfig) {
+	if p.Replicated() {
+		p.Do(p.applySettings)
 		return
 	}
-	s.subscribe(c.Subjects)
-	s.giveDirect()
-	s.enqueue(nil, op{run: func() { s.leader.copyFrom(c) }, refuse: func(*jsapi.Error) {}})
+	p.subscribe(c.Subjects)
+	p.updateDirectSubs()
+	p.enqueue(nil, op{run: func() { p.leader.startSources(c) }, refuse: func(*jsapi.Error) {}})
 }
 
-func (s *Stream) now() int64 { return s.engine.clock.now() }
+func (p *Partition) now() int64 { return p.engine.clock.Now() }
 
 // republish publishes stored messages again, as configured.
 func (l *leader) republish(out *stream.Outcome) {
@@ -285,11 +285,11 @@ func (l *leader) republish(out *stream.Outcome) {
 	}
 }
 
-func (s *Stream) setPrefix() {
-	s.prefix = append(s.prefix[:0], `{"stream":"`...)
-	s.prefix = append(s.prefix, s.name...)
-	if d := s.engine.o.Domain; d != "" {
-		s.prefix = append(append(s.prefix, `","domain":"`...), d...)
+func (p *Partition) setPrefix() {
+	p.prefix = append(p.prefix[:0], `{"stream":"`...)
+	p.prefix = append(p.prefix, p.name...)
+	if d := p.engine.o.Domain; d != "" {
+		p.prefix = append(append(p.prefix, `","domain":"`...), d...)
 	}
-	s.prefix = append(s.prefix, `","seq":`...)
+	p.prefix = append(p.prefix, `","seq":`...)
 }

@@ -27,16 +27,16 @@ type tenant struct {
 	closing atomic.Bool                         // API calls no longer change anything
 	api     apiCounts
 	held    held
-	named   string // the scope of its streams, if clients can reach them by their domain: see jsapi.Scope
-	line    line   // of calls that change the cluster's list of streams
+	named   string    // the scope of its streams, if clients can reach them by their domain: see jsapi.Scope
+	line    callQueue // of calls that change the cluster's list of streams
 
 	mu      sync.RWMutex
-	streams map[string]*Stream
+	streams map[string]*Partition
 }
 
 func newTenant(e *Engine, acc *account.Account, limits *jsapi.AccountLimits) *tenant {
 	t := &tenant{
-		engine: e, account: acc, streams: map[string]*Stream{},
+		engine: e, account: acc, streams: map[string]*Partition{},
 		client: local.New(acc, e.tasks, "", rand.Uint64()),
 	}
 	if e.named() {
@@ -46,7 +46,7 @@ func newTenant(e *Engine, acc *account.Account, limits *jsapi.AccountLimits) *te
 	return t
 }
 
-func (t *tenant) stream(name []byte) *Stream {
+func (t *tenant) partition(name []byte) *Partition {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
 	return t.streams[string(name)]
@@ -54,34 +54,34 @@ func (t *tenant) stream(name []byte) *Stream {
 
 // direct returns the stream that answers direct gets for a name: the stream itself, or the mirror of one on other
 // servers.
-func (t *tenant) direct(name string) *Stream {
-	if s := t.stream([]byte(name)); s != nil {
-		if s.entry.Load().Config.AllowDirect {
-			return s
+func (t *tenant) direct(name string) *Partition {
+	if p := t.partition([]byte(name)); p != nil {
+		if p.assignment.Load().Config.AllowDirect {
+			return p
 		}
 		return nil
 	}
-	for _, s := range t.list() {
-		if c := s.entry.Load().Config; c.MirrorDirect && c.Mirror != nil && c.Mirror.Name == name {
-			return s
+	for _, p := range t.list() {
+		if c := p.assignment.Load().Config; c.MirrorDirect && c.Mirror != nil && c.Mirror.Name == name {
+			return p
 		}
 	}
 	return nil
 }
 
-func (t *tenant) list() []*Stream {
+func (t *tenant) list() []*Partition {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
-	list := make([]*Stream, 0, len(t.streams))
-	for _, s := range t.streams {
-		list = append(list, s)
+	list := make([]*Partition, 0, len(t.streams))
+	for _, p := range t.streams {
+		list = append(list, p)
 	}
 	return list
 }
 
-// serve subscribes to everything that clients send to streams.
-func (t *tenant) serve() {
-	if t.limits.Load() != nil && t.engine.shared != nil { // the leader of each stream receives the rest: see reach
+// subscribeAPI subscribes to everything that clients send to streams.
+func (t *tenant) subscribeAPI() {
+	if t.limits.Load() != nil && t.engine.cluster != nil { // the leader of each stream receives the rest: see reach
 		for _, subj := range jsapi.Managing {
 			t.subscribe((*apiSink)(t), subj)
 		}
@@ -111,11 +111,11 @@ func (t *tenant) subscribe(sink sublist.Sink, to string) {
 // answersAll reports whether clients of other servers may send requests here, too. In the system account, they request
 // changes of the cluster.
 func (t *tenant) answersAll() bool {
-	return t.limits.Load() != nil || t.account.IsSystem && t.engine.shared != nil
+	return t.limits.Load() != nil || t.account.IsSystem && t.engine.cluster != nil
 }
 
-// unserve undoes serve.
-func (t *tenant) unserve() {
+// unsubscribeAPI undoes serve.
+func (t *tenant) unsubscribeAPI() {
 	for _, sub := range t.subs {
 		if t.answersAll() {
 			t.account.Unsubscribe(sub)
@@ -128,9 +128,9 @@ func (t *tenant) unserve() {
 
 // leave stops receiving anything from the account.
 func (t *tenant) leave() {
-	t.unserve()
-	for _, s := range t.list() {
-		s.unsubscribe()
+	t.unsubscribeAPI()
+	for _, p := range t.list() {
+		p.unsubscribe()
 	}
 }
 
@@ -142,14 +142,14 @@ func (t *tenant) close() {
 		t.engine.await([]<-chan struct{}{idle})
 	}
 	var left []<-chan struct{}
-	for _, s := range t.list() {
-		s.unsubscribe()
+	for _, p := range t.list() {
+		p.unsubscribe()
 		done := make(chan struct{})
 		leave := func() {
-			_ = s.close(jsapi.ErrNotEnabledForAccount) // it has logged any error
+			_ = p.close(jsapi.ErrNotEnabledForAccount) // it has logged any error
 			close(done)
 		}
-		s.enqueue(nil, op{run: func() { s.leader.stop(leave) }, refuse: func(*jsapi.Error) { leave() }})
+		p.enqueue(nil, op{run: func() { p.leader.stop(leave) }, refuse: func(*jsapi.Error) { leave() }})
 		left = append(left, done)
 	}
 	t.engine.await(left)
@@ -158,74 +158,74 @@ func (t *tenant) close() {
 
 // create creates a stream for an entry that is not in the catalog yet. It is empty, unless from holds its initial
 // content.
-func (t *tenant) create(e *entry, from *replica.Restoration) (*Stream, error) {
-	if err := t.engine.catalog.put(e); err != nil {
+func (t *tenant) create(a *Assignment, from *replica.Restoration) (*Partition, error) {
+	if err := t.engine.catalog.Put(a); err != nil {
 		return nil, err
 	}
-	e = t.engine.catalog.get(e.ID) // so that both share one
-	s, err := t.loadRestored(e, from)
+	a = t.engine.catalog.Get(a.ID) // so that both share one
+	p, err := t.loadRestored(a, from)
 	if err != nil {
-		s.ask(s.delete, func(*jsapi.Error) { s.delete() })
-		return nil, errors.Join(err, t.engine.discard(e)) // otherwise the next start would find it
+		p.ask(p.delete, func(*jsapi.Error) { p.delete() })
+		return nil, errors.Join(err, t.engine.discard(a)) // otherwise the next start would find it
 	}
-	t.add(s)
-	t.restartSources(s.name)
-	return s, nil
+	t.add(p)
+	t.restartSources(p.name)
+	return p, nil
 }
 
 // add makes a stream available to clients.
-func (t *tenant) add(s *Stream) {
+func (t *tenant) add(p *Partition) {
 	t.mu.Lock()
-	t.streams[s.name] = s
+	t.streams[p.name] = p
 	t.mu.Unlock()
 	t.engine.mu.Lock()
-	t.engine.byID[s.id] = s
+	t.engine.byID[p.id] = p
 	t.engine.mu.Unlock()
-	s.serve(s.entry.Load().Config)
+	p.serve(p.assignment.Load().Config)
 }
 
 // update changes the configuration of a stream.
-func (t *tenant) update(s *Stream, e *entry) error {
-	if err := t.engine.catalog.put(e); err != nil {
+func (t *tenant) update(p *Partition, a *Assignment) error {
+	if err := t.engine.catalog.Put(a); err != nil {
 		return err
 	}
-	if err := s.configure(e.Config, journal.Control); err != nil {
-		return errors.Join(err, t.engine.catalog.put(s.entry.Load()))
+	if err := p.configure(a.Config, journal.Control); err != nil {
+		return errors.Join(err, t.engine.catalog.Put(p.assignment.Load()))
 	}
-	s.entry.Store(e)
-	s.allowBatches(e.Config)
-	s.serve(e.Config)
+	p.assignment.Store(a)
+	p.allowBatches(a.Config)
+	p.serve(a.Config)
 	return nil
 }
 
 // remove deletes a stream.
-func (t *tenant) remove(s *Stream) error {
-	e := *s.entry.Load()
+func (t *tenant) remove(p *Partition) error {
+	e := *p.assignment.Load()
 	e.Deleted = true
-	if err := t.engine.catalog.put(&e); err != nil {
+	if err := t.engine.catalog.Put(&e); err != nil {
 		return err
 	}
-	t.drop(s)
+	t.drop(p)
 	return nil
 }
 
 // forget makes a stream unavailable to clients.
-func (t *tenant) forget(s *Stream) {
+func (t *tenant) forget(p *Partition) {
 	t.mu.Lock()
-	delete(t.streams, s.name)
+	delete(t.streams, p.name)
 	t.mu.Unlock()
 	t.engine.mu.Lock()
-	delete(t.engine.byID, s.id)
+	delete(t.engine.byID, p.id)
 	t.engine.mu.Unlock()
 }
 
 // drop ends a deleted stream, and removes its data.
-func (t *tenant) drop(s *Stream) {
-	t.forget(s)
-	s.unsubscribe()
-	s.ask(s.delete, func(*jsapi.Error) { s.delete() })
-	if replica.RemoveAll(t.engine.o.FS, t.engine.messagesDir(s.id)) == nil { // otherwise the next start removes what is left
-		t.engine.catalog.forget(s.id)
+func (t *tenant) drop(p *Partition) {
+	t.forget(p)
+	p.unsubscribe()
+	p.ask(p.delete, func(*jsapi.Error) { p.delete() })
+	if replica.RemoveAll(t.engine.o.FS, t.engine.messagesDir(p.id)) == nil { // otherwise the next start removes what is left
+		t.engine.catalog.Forget(p.id)
 	}
 }
 
@@ -238,7 +238,7 @@ func (a *ackSink) Deliver(run []wire.Msg, _ *sublist.Sub, b *sublist.Batch) (tak
 		if !ok {
 			continue
 		}
-		if s := (*tenant)(a).stream(to.Stream); s != nil && s.post(ackLetter, to.Delivery, to.Consumer, &run[i], b) {
+		if p := (*tenant)(a).partition(to.Stream); p != nil && p.addInput(ackInput, to.Delivery, to.Consumer, &run[i], b) {
 			taken++
 		}
 	}
@@ -254,7 +254,7 @@ func (f *flowSink) Deliver(run []wire.Msg, _ *sublist.Sub, b *sublist.Batch) (ta
 		if !ok {
 			continue
 		}
-		if s := (*tenant)(f).stream(stream); s != nil && s.post(flowLetter, jsapi.Delivery{}, consumer, &run[i], b) {
+		if p := (*tenant)(f).partition(stream); p != nil && p.addInput(flowInput, jsapi.Delivery{}, consumer, &run[i], b) {
 			taken++
 		}
 	}
@@ -269,47 +269,47 @@ func (a *apiSink) Deliver(run []wire.Msg, _ *sublist.Sub, b *sublist.Batch) (tak
 	for i := range run {
 		m := &run[i]
 		if name, subj, ok := jsapi.ParseDirectLast(m.Subject); ok && len(m.Body) == m.Header {
-			if s := t.stream(name); s != nil && s.getLast(subj, m, b) {
+			if p := t.partition(name); p != nil && p.getLast(subj, m, b) {
 				taken++
 				continue
 			}
 		}
 		to, ok := jsapi.ParseAddress(string(m.Subject))
-		if ok && t.take(&to, m, b) {
+		if ok && t.dispatch(&to, m, b) {
 			taken++
 		}
 	}
 	return taken
 }
 
-// take passes a call to the goroutine that executes it: for frequent calls, that is the loop of the stream.
-func (t *tenant) take(to *jsapi.Address, m *wire.Msg, b *sublist.Batch) bool {
+// dispatch passes a call to the goroutine that executes it: for frequent calls, that is the loop of the stream.
+func (t *tenant) dispatch(to *jsapi.Address, m *wire.Msg, b *sublist.Batch) bool {
 	if _, server := b.Origin.(sublist.PeerSink); server && t.account.IsSystem && !forSystem[to.Call] {
 		return false // a server without streams forwards its clients' requests to the servers that have theirs
 	}
 	if !t.answers(to) {
-		if t.keep(to, m, b) {
+		if t.holdForLeader(to, m, b) {
 			return true
 		}
 		if _, server := b.Origin.(sublist.PeerSink); to.Call == jsapi.StreamCreate && !server {
-			t.engine.shared.creators.note(string(m.Reply))
+			t.engine.cluster.creators.note(string(m.Reply))
 		}
-		return t.await(to, m, b)
+		return t.holdLeaderless(to, m, b)
 	}
 	if t.limits.Load() == nil && t.askElsewhere(m.Subject) {
 		return false
 	}
 	who := b.Origin
-	if forSystem[to.Call] && !t.account.IsSystem && (to.Call == jsapi.AccountPurge || t.engine.shared != nil) {
+	if forSystem[to.Call] && !t.account.IsSystem && (to.Call == jsapi.AccountPurge || t.engine.cluster != nil) {
 		return false
 	}
 	switch to.Call {
 	case jsapi.ConsumerNext:
-		s := t.stream([]byte(to.Stream))
-		return s != nil && s.post(pullLetter, jsapi.Delivery{}, []byte(to.Consumer), m, b)
+		p := t.partition([]byte(to.Stream))
+		return p != nil && p.addInput(pullInput, jsapi.Delivery{}, []byte(to.Consumer), m, b)
 	case jsapi.DirectGet:
-		s := t.direct(to.Stream)
-		return s != nil && s.getDirect(to, who, m)
+		p := t.direct(to.Stream)
+		return p != nil && p.getDirect(to, who, m)
 	}
 	return t.client.Take(func(m *local.Msg) { t.call(to, who, m) }, m)
 }

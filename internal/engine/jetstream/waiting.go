@@ -20,21 +20,21 @@ const (
 
 // leaderless returns the reason why no server answers a call that is published to a subject; nil if one does.
 func (t *tenant) leaderless(to *jsapi.Address, subj []byte) *jsapi.Error {
-	m := t.engine.meta()
+	g := t.engine.group()
 	if ofStream(to) {
-		if s := t.stream([]byte(to.Stream)); s != nil {
-			if log := s.log.Load(); log != nil && !t.reaches(leaderOf(log, s.entry.Load().locate()), s.leads.Load(), subj) {
+		if p := t.partition([]byte(to.Stream)); p != nil {
+			if log := p.log.Load(); log != nil && !t.reaches(leaderOf(log, p.assignment.Load().Locations()), p.leads.Load(), subj) {
 				return jsapi.ErrClusterNotAvail
 			}
 			return nil
 		}
-		if m != nil {
-			if e := m.named(t.account.Name, to.Stream); e != nil {
-				return t.engine.reachable(e)
+		if g != nil {
+			if a := g.Lookup(t.account.Name, to.Stream); a != nil {
+				return t.engine.reachable(a)
 			}
 		}
 	}
-	if m == nil || m.meets() || !t.reaches(m.log.Leader(), m.leads.Load(), subj) {
+	if g == nil || g.isMerging() || !t.reaches(g.log.Leader(), g.leads.Load(), subj) {
 		return jsapi.ErrClusterNotAvail
 	}
 	return nil
@@ -46,7 +46,7 @@ func (t *tenant) leaderless(to *jsapi.Address, subj []byte) *jsapi.Error {
 func (t *tenant) reaches(server consensus.Node, leads bool, subj []byte) bool {
 	members := t.engine.o.Members
 	switch {
-	case server == t.engine.shared.self:
+	case server == t.engine.cluster.self:
 		return leads
 	case server == 0 || !t.engine.up(server):
 		return false
@@ -75,18 +75,18 @@ func leaderOf(log *consensus.Log, servers map[consensus.Node]consensus.Node) con
 }
 
 // reachable returns the reason why a stream on other servers cannot have a leader; nil if it can.
-func (e *Engine) reachable(entry *entry) *jsapi.Error {
-	if entry.Aside != "" {
-		return jsapi.ErrStreamOfflineReason.With(entry.Aside)
+func (e *Engine) reachable(a *Assignment) *jsapi.Error {
+	if a.Aside != "" {
+		return jsapi.ErrStreamOfflineReason.With(a.Aside)
 	}
 	there := 0
-	for _, c := range entry.Replicas {
+	for _, c := range a.Replicas {
 		there += whether(e.up(c.Server))
 	}
 	switch {
 	case there == 0:
 		return jsapi.ErrStreamOffline
-	case 2*there <= len(entry.Replicas):
+	case 2*there <= len(a.Replicas):
 		return jsapi.ErrClusterNotAvail
 	}
 	return nil
@@ -94,13 +94,13 @@ func (e *Engine) reachable(entry *entry) *jsapi.Error {
 
 // elected reports whether this server will answer a call about the list of streams as soon as it leads.
 func (e *Engine) elected(to *jsapi.Address) bool {
-	m := e.meta()
-	return !ofStream(to) && m != nil && m.log.Leader() == e.shared.self && !m.leads.Load()
+	g := e.group()
+	return !ofStream(to) && g != nil && g.log.Leader() == e.cluster.self && !g.leads.Load()
 }
 
-// await keeps a call that no server answers because there is no leader. Only the client's own server does that, and a
+// holdLeaderless keeps a call that no server answers because there is no leader. Only the client's own server does that, and a
 // server that is about to lead. If there is a leader soon, it sends the call again.
-func (t *tenant) await(to *jsapi.Address, m *wire.Msg, b *sublist.Batch) bool {
+func (t *tenant) holdLeaderless(to *jsapi.Address, m *wire.Msg, b *sublist.Batch) bool {
 	if _, server := b.Origin.(sublist.PeerSink); server && !t.engine.elected(to) || len(m.Reply) == 0 || to.Call == jsapi.ConsumerNext || to.Call == jsapi.DirectGet {
 		return false
 	}
@@ -111,7 +111,7 @@ func (t *tenant) await(to *jsapi.Address, m *wire.Msg, b *sublist.Batch) bool {
 	return t.client.Take(func(m *local.Msg) {
 		r := &request{tenant: t, to: to, who: who, msg: m}
 		r.again = r.start
-		if !t.enter() {
+		if !t.admit() {
 			r.fail(jsapi.ErrClusterNotAvail)
 			return
 		}
@@ -131,7 +131,7 @@ func (r *request) awaitLeader(ctx context.Context) {
 			return
 		}
 		if why == nil {
-			r.sendAgain()
+			r.resend()
 			return
 		}
 		select {
