@@ -12,7 +12,7 @@ import (
 // Note publishes an event about a consumer or one of its messages.
 func (o *outlet) Note(e consumer.Event) {
 	c := (*Consumer)(o)
-	p := c.stream
+	p := c.p
 	of, domain := p.name+"."+c.Name, p.engine.o.Domain
 	event := func(kind string) jsapi.Event { return newEvent(kind) }
 	tell := func(subject string, v any) { p.tenant.client.Publish(subject+of, "", nil, marshal(v)) }
@@ -59,7 +59,7 @@ func (l *leader) deleteInactive() {
 	idle := l.inactive
 	l.inactive = nil
 	for _, c := range idle {
-		command := replica.AppendDelete(replica.ConsumerCommand(l.stream.now()), c.Name)
-		_ = l.proposeAs(l.kindFor(c.Saved.Config), command, func(stream.Result) { l.stream.tenant.adviseConsumer("delete", c) }) // the consumer will report again that it is unused
+		command := replica.AppendDelete(replica.ConsumerCommand(l.p.now()), c.Name)
+		_ = l.proposeAs(l.kindFor(c.Saved.Config), command, func(stream.Result) { l.p.tenant.adviseConsumer("delete", c) }) // the consumer will report again that it is unused
 	}
 }

@@ -156,7 +156,7 @@ func (w *Scheduler) fire() {
 	w.arm()
 	w.mu.Unlock()
 	for _, p := range due {
-		p.wakeByTimer()
+		p.Wake()
 	}
 }
 

@@ -156,7 +156,7 @@ func (r *request) reply(text []byte) {
 		return // the client did not ask for a response
 	}
 	if p := r.loop; p != nil {
-		p.send([]byte(r.msg.Reply), nil, r.header, text)
+		p.out.send([]byte(r.msg.Reply), nil, r.header, text)
 		return
 	}
 	r.tenant.client.Publish(r.msg.Reply, "", r.header, text)

@@ -133,7 +133,7 @@ func (r *request) setConsumer(p *Partition, q *jsapi.CreateConsumerRequest, unna
 			}
 		}
 		r.answerConsumer(made)
-		p.pub.FlushAll() // the client prepares while its first messages are on their way
+		p.out.pub.FlushAll() // the client prepares while its first messages are on their way
 	})
 }
 
@@ -149,7 +149,7 @@ func (r *request) adaptForSourcing(p *Partition, c *jsapi.ConsumerConfig) {
 }
 
 func (r *request) answerConsumer(c *Consumer) {
-	r.identify(c.stream)
+	r.identify(c.p)
 	r.answer(&jsapi.ConsumerResponse{Response: r.head(nil), ConsumerInfo: c.info(true)})
 }
 
@@ -165,8 +165,8 @@ func (t *tenant) adviseConsumer(action string, c *Consumer) {
 	if action == "delete" {
 		prefix = jsapi.SubjectConsumerDeleted
 	}
-	t.client.Publish(prefix+c.stream.name+"."+c.Name, "", nil, marshal(&jsapi.ConsumerActionEvent{
-		Event: newEvent(jsapi.TypeConsumerAction), Stream: c.stream.name, Consumer: c.Name, Action: action, Domain: t.engine.o.Domain,
+	t.client.Publish(prefix+c.p.name+"."+c.Name, "", nil, marshal(&jsapi.ConsumerActionEvent{
+		Event: newEvent(jsapi.TypeConsumerAction), Stream: c.p.name, Consumer: c.Name, Action: action, Domain: t.engine.o.Domain,
 	}))
 }
 
@@ -200,7 +200,7 @@ func (p *Partition) consumerScope(pedantic bool) *jsapi.ConsumerScope {
 
 // info describes a consumer to users. It runs in the loop.
 func (c *Consumer) info(answers bool) *jsapi.ConsumerInfo {
-	p := c.stream
+	p := c.p
 	config := c.Saved.Config.FitTo(p.replica.Machine.Config())
 	i := &jsapi.ConsumerInfo{Stream: p.name, Name: c.Name, Created: c.Saved.Created, Cluster: p.consumerClusterInfo(config), Time: time.Now().UTC()}
 	c.dispatch.Keep(p.tenant.listens)
@@ -302,7 +302,7 @@ func (r *request) pauseConsumer() {
 
 // advisePause publishes that the consumer has been paused or resumed.
 func (c *Consumer) advisePause(paused bool, until time.Time) {
-	p := c.stream
+	p := c.p
 	p.tenant.client.Publish(jsapi.SubjectConsumerPause+p.name+"."+c.Name, "", nil, marshal(&jsapi.ConsumerPause{
 		Event: newEvent(jsapi.TypeConsumerPause), Stream: p.name, Consumer: c.Name, Paused: paused, PauseUntil: until, Domain: p.engine.o.Domain,
 	}))

@@ -102,7 +102,7 @@ func (r *request) updateStream() {
 		return
 	}
 	if g := t.engine.group(); g != nil {
-		r.updateClustered(g, old, config, p.loggedRevision.Load())
+		r.updateClustered(g, old, config, p.settings.loggedRevision.Load())
 		return
 	}
 	if err := t.reserve(config, old.Config); err != nil {
@@ -238,10 +238,10 @@ func (r *request) streamInfo() {
 		}
 		answer.Alternates = p.alternates()
 		if q.DeletedDetails {
-			answer.State.Deleted = p.deleted()
+			answer.State.Deleted = p.reader.deleted()
 		}
 		if q.SubjectsFilter != "" {
-			answer.State.Subjects, answer.Page = p.subjects(q.SubjectsFilter, q.Offset)
+			answer.State.Subjects, answer.Page = p.reader.subjects(q.SubjectsFilter, q.Offset)
 		}
 		r.answer(answer)
 	})
@@ -249,7 +249,7 @@ func (r *request) streamInfo() {
 
 // info describes a stream to users. It runs in the loop.
 func (p *Partition) info(answers bool) *jsapi.StreamInfo {
-	st, config := p.replica.Store.State(), p.settings()
+	st, config := p.replica.Store.State(), p.settings.latest()
 	i := &jsapi.StreamInfo{Config: *config, Created: p.assignment.Load().Created, Domain: p.engine.o.Domain, Cluster: p.ClusterInfo(), Time: time.Now().UTC()}
 	if answers {
 		i.Config.Metadata = jsapi.AnswerMetadata(config.Metadata, p.engine.o.Version)
@@ -288,24 +288,24 @@ func moment(at int64) time.Time {
 const deletedMax = 1 << 20
 
 // deleted lists the sequences without a message, from the first message on.
-func (p *Partition) deleted() (list []uint64) {
-	err := p.replica.Store.Gaps(func(from, to uint64) bool {
+func (rd *reader) deleted() (list []uint64) {
+	err := rd.p.replica.Store.Gaps(func(from, to uint64) bool {
 		for ; from <= to && len(list) < deletedMax; from++ {
 			list = append(list, from)
 		}
 		return len(list) < deletedMax
 	})
 	if err != nil {
-		p.replica.Fence(err)
+		rd.p.replica.Fence(err)
 	}
 	return list
 }
 
 // subjects returns one page of the subjects that match filter, with their number of messages.
-func (p *Partition) subjects(filter string, offset int) (map[string]uint64, jsapi.Page) {
+func (rd *reader) subjects(filter string, offset int) (map[string]uint64, jsapi.Page) {
 	page := jsapi.Page{Offset: max(0, offset), Limit: jsapi.SubjectsPageMax}
 	list := map[string]uint64{}
-	p.replica.Store.Subjects(filter, func(name []byte, _, _, count uint64) bool {
+	rd.p.replica.Store.Subjects(filter, func(name []byte, _, _, count uint64) bool {
 		if page.Total >= page.Offset && len(list) < page.Limit {
 			list[string(name)] = count
 		}
@@ -383,7 +383,7 @@ func (r *request) getMsg() {
 		return
 	}
 	r.onLatest(p, func() {
-		m, ok, err := p.find(&q)
+		m, ok, err := p.reader.find(&q)
 		switch {
 		case err != nil:
 			r.fail(jsapi.ErrStreamGeneral.With(err))
@@ -400,14 +400,15 @@ func (r *request) getMsg() {
 }
 
 // find returns the single message that a request asks for.
-func (p *Partition) find(q *jsapi.MsgGetRequest) (stream.Message, bool, error) {
+func (rd *reader) find(q *jsapi.MsgGetRequest) (stream.Message, bool, error) {
+	p := rd.p
 	seq := q.Seq
 	switch {
 	case q.LastFor != "":
 		seq = p.replica.Store.LastOf([]byte(q.LastFor))
 	case q.NextFor != "" || q.StartTime != nil:
 		if q.StartTime != nil {
-			seq = p.sequenceAt(jsapi.Nanos(*q.StartTime))
+			seq = rd.sequenceAt(jsapi.Nanos(*q.StartTime))
 		}
 		var filters []string
 		if q.NextFor != "" {
@@ -423,11 +424,11 @@ func (p *Partition) find(q *jsapi.MsgGetRequest) (stream.Message, bool, error) {
 }
 
 // sequenceAt is the first sequence at or after a time.
-func (p *Partition) sequenceAt(time int64) uint64 {
-	low, high := p.replica.Store.First(), p.replica.Store.Last()+1
+func (rd *reader) sequenceAt(time int64) uint64 {
+	low, high := rd.p.replica.Store.First(), rd.p.replica.Store.Last()+1
 	for low < high {
 		middle := low + (high-low)/2
-		if m, ok := p.replica.Store.Next(nil, middle); !ok || m.Time >= time {
+		if m, ok := rd.p.replica.Store.Next(nil, middle); !ok || m.Time >= time {
 			high = middle
 		} else {
 			low = m.Seq + 1

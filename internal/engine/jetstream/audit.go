@@ -34,27 +34,36 @@ type auditTally struct {
 	differs []consensus.Node
 }
 
+// auditor compares the replicas of a partition, and has those that differ replaced.
+type auditor struct {
+	p        *Partition
+	tally    auditTally // the answers to this server's last request, if it leads
+	pending  *audit     // the leader's request; nil once it is answered
+	answered uint64     // the index of the last answer; 0 after a snapshot was installed
+}
+
 // auditStreams makes the leaders on this server compare their replicas.
 func (e *Engine) auditStreams() {
 	e.mu.RLock()
 	defer e.mu.RUnlock()
 	for _, p := range e.byID {
-		if p.leads.Load() && p.log.Load() != nil && p.idleDetail.Load() == nil {
-			p.enqueue(nil, op{run: p.startAudit, refuse: func(*jsapi.Error) {}, passive: true})
+		if p.leads.Load() && p.log.Load() != nil && p.checkpointer.idleDetail.Load() == nil {
+			p.enqueue(nil, op{run: p.auditor.start, refuse: func(*jsapi.Error) {}, passive: true})
 		}
 	}
 }
 
-// startAudit asks the other replicas. It runs in the loop.
-func (p *Partition) startAudit() {
+// start asks the other replicas. It runs in the loop.
+func (au *auditor) start() {
+	p := au.p
 	d, e := p.replica.Digest(), p.engine
-	if d.Index == 0 || d.Index == p.tally.Index {
+	if d.Index == 0 || d.Index == au.tally.Index {
 		return
 	}
-	p.tally = auditTally{audit: audit{Stream: p.id, From: e.cluster.self, Index: d.Index, Sum: d.Sum}, same: 1}
+	au.tally = auditTally{audit: audit{Stream: p.id, From: e.cluster.self, Index: d.Index, Sum: d.Sum}, same: 1}
 	for _, c := range p.assignment.Load().Replicas {
 		if c.Server != e.cluster.self {
-			e.send(c.Server, frameAudit, &p.tally.audit)
+			e.send(c.Server, frameAudit, &au.tally.audit)
 		}
 	}
 }
@@ -73,35 +82,37 @@ func (e *Engine) audited(body []byte) error {
 			switch {
 			case p.ended != nil || p.replica.State() != replica.Active:
 			case a.Wrong:
-				p.distrust(a)
+				p.auditor.distrust(a)
 			case a.Answer:
-				p.countAnswer(a)
+				p.auditor.countAnswer(a)
 			default:
-				p.pendingAudit = a
-				p.answerAudit()
+				p.auditor.pending = a
+				p.auditor.answer()
 			}
 		})
 	}
 	return nil
 }
 
-// answerAudit answers the last question, once the command that it is about has been applied.
-func (p *Partition) answerAudit() {
-	q := p.pendingAudit
+// answer answers the last question, once the command that it is about has been applied.
+func (au *auditor) answer() {
+	p := au.p
+	q := au.pending
 	if q == nil || p.replica.Applied() < q.Index {
 		return
 	}
-	p.pendingAudit = nil
+	au.pending = nil
 	if d := p.replica.DigestAt(q.Index); d.Index != 0 {
 		e := p.engine
-		p.answered = q.Index
+		au.answered = q.Index
 		e.send(q.From, frameAudit, &audit{Stream: p.id, From: e.cluster.self, Index: d.Index, Sum: d.Sum, Answer: true})
 	}
 }
 
 // countAnswer adds an answer. If most replicas agree, those that differ need a new copy.
-func (p *Partition) countAnswer(a *audit) {
-	t, all := &p.tally, len(p.assignment.Load().Replicas)
+func (au *auditor) countAnswer(a *audit) {
+	p := au.p
+	t, all := &au.tally, len(p.assignment.Load().Replicas)
 	if a.Index != t.Index || p.leader == nil {
 		return
 	}
@@ -128,8 +139,8 @@ func (p *Partition) countAnswer(a *audit) {
 var errDiffers = errors.New("this replica differs from the others")
 
 // distrust replaces the replica by a copy, unless that has happened since it answered.
-func (p *Partition) distrust(a *audit) {
-	if p.leader == nil && p.answered == a.Index {
-		p.replica.Fence(errDiffers)
+func (au *auditor) distrust(a *audit) {
+	if au.p.leader == nil && au.answered == a.Index {
+		au.p.replica.Fence(errDiffers)
 	}
 }

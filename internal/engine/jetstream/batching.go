@@ -51,8 +51,9 @@ func (e *Engine) batchLimits() stream.BatchLimits {
 	return limits
 }
 
-// batching is the part of an inbox for atomic batches.
+// batching keeps a partition's open atomic and fast batches. The inbox's lock guards its fields.
 type batching struct {
+	p     *Partition
 	open  stream.Batches
 	fast  stream.FastBatches
 	due   int64 // when one may expire; 0 if none is open
@@ -88,9 +89,10 @@ func (e *Engine) countBatches(open *stream.Batches, f func()) {
 
 // addAtomic accepts a message with a header if it belongs to an atomic batch. It leaves other messages to the log, and
 // also those that the log will refuse. The caller holds the inbox's lock.
-func (p *Partition) addAtomic(w *batch, subject []byte, m *wire.Msg) bool {
+func (bs *batching) addAtomic(w *batch, subject []byte, m *wire.Msg) bool {
+	p := bs.p
 	config := p.assignment.Load().Config
-	if !config.AllowAtomic || config.Sealed || config.MaxMsgSize >= 0 && len(m.Body) > int(config.MaxMsgSize) || !p.supportsAtomic() {
+	if !config.AllowAtomic || config.Sealed || config.MaxMsgSize >= 0 && len(m.Body) > int(config.MaxMsgSize) || !bs.supportsAtomic() {
 		return false
 	}
 	member, ok := jsapi.ReadBatchMember(m.Body[:m.Header])
@@ -100,11 +102,11 @@ func (p *Partition) addAtomic(w *batch, subject []byte, m *wire.Msg) bool {
 	in, e, now := &p.inbox, p.engine, p.now()
 	limits := e.batchLimits()
 	var a stream.Addition
-	e.countBatches(&in.open, func() {
-		a = in.open.Add(now, &limits, &member, subject, stored(m.Body[:m.Header]), m.Body[m.Header:])
+	e.countBatches(&bs.open, func() {
+		a = bs.open.Add(now, &limits, &member, subject, stored(m.Body[:m.Header]), m.Body[m.Header:])
 	})
-	if in.due == 0 && in.open.Len() > 0 {
-		in.due = now + int64(limits.Timeout)
+	if bs.due == 0 && bs.open.Len() > 0 {
+		bs.due = now + int64(limits.Timeout)
 	}
 	if whole := a.Whole; whole != nil {
 		before := len(w.command)
@@ -121,29 +123,30 @@ func (p *Partition) addAtomic(w *batch, subject []byte, m *wire.Msg) bool {
 		return true
 	}
 	if len(m.Reply) > 0 {
-		in.notes = append(in.notes, batchNote{reply: in.put(m.Reply), err: a.Refused})
+		bs.notes = append(bs.notes, batchNote{reply: in.put(m.Reply), err: a.Refused})
 	}
 	if a.Abandoned != "" {
-		in.notes = append(in.notes, batchNote{id: in.put(member.ID), abandoned: a.Abandoned})
+		bs.notes = append(bs.notes, batchNote{id: in.put(member.ID), abandoned: a.Abandoned})
 	}
 	return true
 }
 
-// answerBatches answers messages of atomic batches, and gives up expired batches. It runs in the loop.
-func (p *Partition) answerBatches(now int64) {
-	w := &p.work
+// answer answers messages of atomic batches, and gives up expired batches. It runs in the loop.
+func (bs *batching) answer(now int64) {
+	p := bs.p
+	w := &p.loop.work
 	for i := range w.notes {
 		n := &w.notes[i]
 		switch {
 		case n.abandoned != "":
-			p.adviseAbandoned(string(w.text[n.id.from:n.id.to]), n.abandoned)
+			bs.adviseAbandoned(string(w.text[n.id.from:n.id.to]), n.abandoned)
 		case p.replica.Machine.Config().NoAck:
 		case n.err != nil:
-			p.refuse(w.text[n.reply.from:n.reply.to], n.err)
+			p.out.refuse(w.text[n.reply.from:n.reply.to], n.err)
 		case n.done != nil:
-			p.endFast(w.text[n.reply.from:n.reply.to], n.done)
+			bs.endFast(w.text[n.reply.from:n.reply.to], n.done)
 		default:
-			p.send(w.text[n.reply.from:n.reply.to], nil, nil, w.text[n.body.from:n.body.to])
+			p.out.send(w.text[n.reply.from:n.reply.to], nil, nil, w.text[n.body.from:n.body.to])
 		}
 	}
 	if w.batchDeadline == 0 || w.batchDeadline > now {
@@ -153,60 +156,61 @@ func (p *Partition) answerBatches(now int64) {
 	var ids []string
 	in := &p.inbox
 	in.mu.Lock()
-	p.engine.countBatches(&in.open, func() { ids, in.due = in.open.Expire(now, timeout) })
-	fast := in.fast.Len()
-	if due := in.fast.Expire(now, timeout); due > 0 && (in.due == 0 || due < in.due) {
-		in.due = due
+	p.engine.countBatches(&bs.open, func() { ids, bs.due = bs.open.Expire(now, timeout) })
+	fast := bs.fast.Len()
+	if due := bs.fast.Expire(now, timeout); due > 0 && (bs.due == 0 || due < bs.due) {
+		bs.due = due
 	}
-	p.engine.countFast(in.fast.Len() - fast)
-	w.batchDeadline = in.due
+	p.engine.countFast(bs.fast.Len() - fast)
+	w.batchDeadline = bs.due
 	in.mu.Unlock()
 	for _, id := range ids {
-		p.adviseAbandoned(id, jsapi.AbandonTimeout)
+		bs.adviseAbandoned(id, jsapi.AbandonTimeout)
 	}
 }
 
-func (p *Partition) adviseAbandoned(id, reason string) {
+func (bs *batching) adviseAbandoned(id, reason string) {
+	p := bs.p
 	p.tenant.client.Publish(jsapi.SubjectBatchAbandoned+p.name, "", nil, marshal(&jsapi.BatchAbandoned{
 		Event: newEvent(jsapi.TypeBatchAbandoned), Stream: p.name, Domain: p.engine.o.Domain, BatchID: id, Reason: reason,
 	}))
 }
 
-// dropBatches forgets the open batches, because another server leads the stream.
-func (p *Partition) dropBatches() { p.allowBatches(&jsapi.StreamConfig{}) }
+// drop forgets the open batches, because another server leads the stream.
+func (bs *batching) drop() { bs.allow(&jsapi.StreamConfig{}) }
 
-// allowBatches forgets the open batches of kinds that the configuration does not allow.
-func (p *Partition) allowBatches(config *jsapi.StreamConfig) {
-	in := &p.inbox
+// allow forgets the open batches of kinds that the configuration does not allow.
+func (bs *batching) allow(config *jsapi.StreamConfig) {
+	in := &bs.p.inbox
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	if !config.AllowAtomic {
-		p.engine.countBatches(&in.open, in.open.Clear)
+		bs.p.engine.countBatches(&bs.open, bs.open.Clear)
 	}
 	if !config.AllowBatched {
-		p.engine.countFast(-in.fast.Len())
-		in.fast.Clear()
+		bs.p.engine.countFast(-bs.fast.Len())
+		bs.fast.Clear()
 	}
 }
 
-// acknowledgeBatches answers the clients whose batches were in a command.
-func (p *Partition) acknowledgeBatches(b *batch, out *stream.Outcome) {
+// acknowledge answers the clients whose batches were in a command.
+func (bs *batching) acknowledge(b *batch, out *stream.Outcome) {
 	for i := range b.whole {
 		w := &b.whole[i]
 		r := &out.Results[w.n]
 		if r.Err != nil {
-			p.refuse(b.reply(w.replyRef), r.Err)
+			bs.p.out.refuse(b.reply(w.replyRef), r.Err)
 			continue
 		}
-		p.sendBatchAck(b.reply(w.replyRef), w.id, r.Seq, uint64(w.msgs))
+		bs.sendAck(b.reply(w.replyRef), w.id, r.Seq, uint64(w.msgs))
 	}
 }
 
 // supportsAtomic reports whether the stream's log may contain batches. A server of the last release would stop at one.
-func (p *Partition) supportsAtomic() bool {
-	if !p.Replicated() {
+func (bs *batching) supportsAtomic() bool {
+	if !bs.p.Replicated() {
 		return true
 	}
-	g := p.engine.group()
+	g := bs.p.engine.group()
 	return g != nil && g.Upgraded()
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"dunlin/internal/base/disk"
@@ -12,6 +13,7 @@ import (
 	"dunlin/internal/engine/journal"
 	"dunlin/internal/engine/replica"
 	"dunlin/internal/proto/jsapi"
+	"dunlin/internal/proto/sysapi"
 )
 
 const (
@@ -71,46 +73,59 @@ func (e *Engine) moveOutOfJournal(id journal.ID) {
 	}
 }
 
+// checkpointer decides when a partition writes a checkpoint, and when it closes its files because it is idle.
+type checkpointer struct {
+	p         *Partition
+	saveAt    int64 // the earliest time for the next checkpoint, after one has failed
+	lastWork  int64 // when the loop last had something to do
+	idleUntil int64 // when the idle state machine has something to do; 0: never
+
+	// idleDetail lets monitoring describe an idle partition without opening its files. Any goroutine may read it.
+	idleDetail atomic.Pointer[sysapi.JszStream]
+}
+
 // save writes a checkpoint if one is due, and closes the files of an idle stream.
-func (p *Partition) save(now int64) {
+func (cp *checkpointer) save(now int64) {
+	p := cp.p
 	r := p.replica
 	switch {
 	case !r.Durable() || r.State() == replica.Idle:
 	case r.Copying() && !r.Dirty():
-	case r.Unsaved() >= p.engine.space.checkpoint && now >= p.saveAt:
+	case r.Unsaved() >= p.engine.space.checkpoint && now >= cp.saveAt:
 		r.Checkpoint()
-	case now < p.lastWork+p.engine.idleAfter() || p.leader != nil && len(p.leader.proposals) > 0 || r.Saving():
+	case now < cp.lastWork+p.engine.idleAfter() || p.leader != nil && len(p.leader.proposals) > 0 || r.Saving():
 	case r.Dirty():
 		r.Checkpoint()
 	default:
-		if next := p.nextDelivery(); next == 0 || next > now+p.engine.idleAfter() {
-			p.becomeIdle()
+		if next := cp.nextDelivery(); next == 0 || next > now+p.engine.idleAfter() {
+			cp.becomeIdle()
 		}
 	}
 }
 
 // nextDelivery is when the next consumer has something to do, 0 for never.
-func (p *Partition) nextDelivery() int64 {
-	if p.leader == nil {
+func (cp *checkpointer) nextDelivery() int64 {
+	if cp.p.leader == nil {
 		return 0
 	}
-	return p.leader.timers.Next()
+	return cp.p.leader.timers.Next()
 }
 
 // idleAt is when save next has something to do, if nothing else happens.
-func (p *Partition) idleAt() int64 {
-	r := p.replica
-	if !r.Durable() || r.State() == replica.Idle || r.Saving() || r.Copying() || !r.Dirty() && p.nextDelivery() != 0 {
+func (cp *checkpointer) idleAt() int64 {
+	r := cp.p.replica
+	if !r.Durable() || r.State() == replica.Idle || r.Saving() || r.Copying() || !r.Dirty() && cp.nextDelivery() != 0 {
 		return 0
 	}
-	return p.lastWork + p.engine.idleAfter()
+	return cp.lastWork + cp.p.engine.idleAfter()
 }
 
 // Postponed implements replica.Host.
-func (p *Partition) Postponed(err error, replayed bool) {
-	p.lastWork = p.now()
-	if p.saveAt = p.lastWork + saveAgain; replayed {
-		p.saveAt = p.lastWork + replayAgain
+func (cp *checkpointer) Postponed(err error, replayed bool) {
+	p := cp.p
+	cp.lastWork = p.now()
+	if cp.saveAt = cp.lastWork + saveAgain; replayed {
+		cp.saveAt = cp.lastWork + replayAgain
 		return
 	}
 	if !disk.IsFull(err) || !p.engine.space.full.Load() { // otherwise the log reports it, once for all streams
@@ -119,18 +134,19 @@ func (p *Partition) Postponed(err error, replayed bool) {
 }
 
 // becomeIdle closes the files of an idle stream. Its consumers stay.
-func (p *Partition) becomeIdle() {
-	p.idleDetail.Store(p.detail())
+func (cp *checkpointer) becomeIdle() {
+	p := cp.p
+	cp.idleDetail.Store(p.detail())
 	if l := p.leader; l != nil {
 		l.orphans.stop()
 		l.spare, l.ready = nil, nil
 	}
 	if at, ok := p.replica.Machine.Due(); ok {
-		p.idleUntil = at
+		cp.idleUntil = at
 	}
 	p.replica.Rest()
-	p.work = work{}
-	p.scratch, p.tail, p.acks, p.replies, p.pub = nil, nil, nil, jsapi.Replies{}, nil
+	p.loop.work = work{}
+	p.out.scratch, p.out.tail, p.out.acks, p.out.replies, p.out.pub = nil, nil, nil, jsapi.Replies{}, nil
 }
 
 // Settle is called once all accounts have their streams. Commands in the journal for other streams (deleted ones, or

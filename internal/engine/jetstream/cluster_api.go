@@ -278,7 +278,7 @@ func (t *tenant) askLeader(ctx context.Context, e *Assignment) *jsapi.StreamInfo
 // outdated reports whether the requester knows a newer configuration than this stream has.
 func (r *request) outdated(p *Partition) bool {
 	want, err := strconv.ParseUint(string(wire.Field(r.msg.Header, hdrRevision)), 10, 64)
-	return err == nil && (p.assignment.Load().Revision < want || !p.hasSettings(p.assignment.Load()))
+	return err == nil && (p.assignment.Load().Revision < want || !p.settings.inLog(p.assignment.Load()))
 }
 
 // place chooses the servers for the replicas of a stream. have are the existing replicas, the leader's first.

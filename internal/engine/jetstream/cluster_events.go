@@ -1,6 +1,7 @@
 package jetstream
 
 import (
+	"sync/atomic"
 	"time"
 
 	"dunlin/internal/engine/consensus"
@@ -19,14 +20,21 @@ func (e *Engine) system() *tenant {
 	return nil
 }
 
-// adviseStream publishes an event about a stream in the stream's account, and in the system account with the account's
-// name. event creates it for each of them.
-func (p *Partition) adviseStream(subject string, event func(account string) any) {
-	p.adviseBoth(subject+p.name, event)
+// advisories publishes the changes of a partition's leader.
+type advisories struct {
+	p      *Partition
+	lostAt atomic.Int64 // when this server stopped leading; 0 once there is another leader, or the loss was reported
 }
 
-// adviseBoth is adviseStream with the complete subject.
-func (p *Partition) adviseBoth(subject string, event func(account string) any) {
+// publishStream publishes an event about a stream in the stream's account, and in the system account with the account's
+// name. event creates it for each of them.
+func (ad *advisories) publishStream(subject string, event func(account string) any) {
+	ad.publishBoth(subject+ad.p.name, event)
+}
+
+// publishBoth is publishStream with the complete subject.
+func (ad *advisories) publishBoth(subject string, event func(account string) any) {
+	p := ad.p
 	if p.tenant.listens(subject) {
 		p.tenant.client.Publish(subject, "", nil, marshal(event("")))
 	}
@@ -38,8 +46,9 @@ func (p *Partition) adviseBoth(subject string, event func(account string) any) {
 // firstElectionWithin is how long after a stream was created its first election does not count as a change of leader.
 const firstElectionWithin = 10 * time.Second
 
-// adviseLeader publishes that this server now leads the stream. It runs in the loop.
-func (p *Partition) adviseLeader() {
+// streamLeader publishes that this server now leads the stream. It runs in the loop.
+func (ad *advisories) streamLeader() {
+	p := ad.p
 	log := p.log.Load()
 	if log == nil {
 		return
@@ -48,7 +57,7 @@ func (p *Partition) adviseLeader() {
 		p.engine.takenOver.Add(1)
 	}
 	e := newEvent(jsapi.TypeStreamLeader)
-	p.adviseStream(jsapi.SubjectStreamLeader, func(account string) any {
+	ad.publishStream(jsapi.SubjectStreamLeader, func(account string) any {
 		return &jsapi.GroupLeader{
 			Event: e, Account: account, Stream: p.name, Leader: p.engine.o.Server,
 			Replicas: p.engine.peers(log.Status(), p.assignment.Load().Locations()), Domain: p.engine.o.Domain,
@@ -58,20 +67,21 @@ func (p *Partition) adviseLeader() {
 
 // severalReplicas reports whether a consumer has several replicas from the users' point of view: ephemeral consumers
 // have one, unless the stream keeps messages for them.
-func (p *Partition) severalReplicas(c *jsapi.ConsumerConfig) bool {
+func (ad *advisories) severalReplicas(c *jsapi.ConsumerConfig) bool {
 	replicas := c.Replicas
-	if replicas == 0 && c.Durable == "" && p.replica.Machine.Config().Retention == jsapi.RetainLimits {
+	if replicas == 0 && c.Durable == "" && ad.p.replica.Machine.Config().Retention == jsapi.RetainLimits {
 		replicas = 1
 	}
-	return replicas != 1 && p.Replicated()
+	return replicas != 1 && ad.p.Replicated()
 }
 
-// adviseConsumerLeader publishes that this server now leads a consumer, because it leads the stream, or because the
+// consumerLeader publishes that this server now leads a consumer, because it leads the stream, or because the
 // consumer is new. It runs in the loop.
-func (p *Partition) adviseConsumerLeader(name string, config *jsapi.ConsumerConfig) {
-	if log := p.log.Load(); log != nil && p.severalReplicas(config) {
+func (ad *advisories) consumerLeader(name string, config *jsapi.ConsumerConfig) {
+	p := ad.p
+	if log := p.log.Load(); log != nil && ad.severalReplicas(config) {
 		e := newEvent(jsapi.TypeConsumerLeader)
-		p.adviseBoth(jsapi.SubjectConsumerLeader+p.name+"."+name, func(account string) any {
+		ad.publishBoth(jsapi.SubjectConsumerLeader+p.name+"."+name, func(account string) any {
 			return &jsapi.GroupLeader{
 				Event: e, Account: account, Stream: p.name, Consumer: name, Leader: p.engine.o.Server,
 				Replicas: p.engine.peers(log.Status(), p.assignment.Load().Locations()), Domain: p.engine.o.Domain,
@@ -83,13 +93,14 @@ func (p *Partition) adviseConsumerLeader(name string, config *jsapi.ConsumerConf
 // quorumLostAfter is how long a stream that this server has led may have no leader before that is reported.
 const quorumLostAfter = 2 * time.Second
 
-// adviseQuorumLost publishes that a stream has no leader, if most of its servers cannot be reached. It is called periodically.
-func (p *Partition) adviseQuorumLost() {
-	since, log := p.lostAt.Load(), p.log.Load()
+// quorumLost publishes that a stream has no leader, if most of its servers cannot be reached. It is called periodically.
+func (ad *advisories) quorumLost() {
+	p := ad.p
+	since, log := ad.lostAt.Load(), p.log.Load()
 	if since == 0 || log == nil || p.now()-since < int64(quorumLostAfter) {
 		return
 	}
-	p.lostAt.Store(0)
+	ad.lostAt.Store(0)
 	status, servers, there := log.Status(), p.assignment.Load().Locations(), 0
 	for _, n := range status.Members.Voters {
 		if p.engine.up(servers[n]) {
@@ -100,23 +111,24 @@ func (p *Partition) adviseQuorumLost() {
 		return
 	}
 	e := newEvent(jsapi.TypeStreamQuorumLost)
-	p.adviseStream(jsapi.SubjectStreamQuorumLost, func(account string) any {
+	ad.publishStream(jsapi.SubjectStreamQuorumLost, func(account string) any {
 		return &jsapi.QuorumLost{Event: e, Account: account, Stream: p.name, Replicas: p.engine.peers(status, servers), Domain: p.engine.o.Domain}
 	})
-	p.Do(func() { p.adviseConsumersLost(status) })
+	p.Do(func() { ad.consumersLost(status) })
 }
 
-// adviseConsumersLost does the same for the consumers, which then have no leader either. It runs in the loop.
-func (p *Partition) adviseConsumersLost(status consensus.Status) {
+// consumersLost does the same for the consumers, which then have no leader either. It runs in the loop.
+func (ad *advisories) consumersLost(status consensus.Status) {
+	p := ad.p
 	if p.ended != nil {
 		return
 	}
 	for name, c := range p.replica.Consumers.ByName {
-		if !p.severalReplicas(c.Saved.Config) {
+		if !ad.severalReplicas(c.Saved.Config) {
 			continue
 		}
 		e := newEvent(jsapi.TypeConsumerQuorumLost)
-		p.adviseBoth(jsapi.SubjectConsumerQuorumLost+p.name+"."+name, func(account string) any {
+		ad.publishBoth(jsapi.SubjectConsumerQuorumLost+p.name+"."+name, func(account string) any {
 			return &jsapi.QuorumLost{
 				Event: e, Account: account, Stream: p.name, Consumer: name, Replicas: p.engine.peers(status, p.assignment.Load().Locations()), Domain: p.engine.o.Domain,
 			}
@@ -130,7 +142,7 @@ func (g *Group) watchStreams() {
 	var lost, followed []*Partition
 	e.mu.RLock()
 	for _, p := range e.byID {
-		if p.lostAt.Load() != 0 {
+		if p.advisories.lostAt.Load() != 0 {
 			lost = append(lost, p)
 		}
 		if !p.leads.Load() && p.assignment.Load().Config.AllowDirect {
@@ -139,14 +151,14 @@ func (g *Group) watchStreams() {
 	}
 	e.mu.RUnlock()
 	for _, p := range lost {
-		p.adviseQuorumLost()
+		p.advisories.quorumLost()
 	}
 	for _, p := range followed {
-		p.coverForLeader()
+		p.directGets.coverForLeader()
 	}
 }
 
-// adviseLeader publishes, once in each term, that this server is the meta leader. It is called periodically.
+// streamLeader publishes, once in each term, that this server is the meta leader. It is called periodically.
 func (g *Group) adviseLeader() {
 	if !g.leads.Load() {
 		return

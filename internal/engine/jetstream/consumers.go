@@ -13,7 +13,7 @@ import (
 // stream's loop.
 type Consumer struct {
 	*replica.Consumer
-	stream *Partition
+	p *Partition
 	leader *leader
 
 	dispatch *consumer.Dispatch // nil: the consumer was deleted, or another server leads it
@@ -54,24 +54,24 @@ func (l *leader) consumers() []*Consumer {
 // startConsumer begins to deliver messages for a consumer, whose state includes all committed commands.
 func (l *leader) startConsumer(now int64, of *replica.Consumer) {
 	config := l.replica.Machine.Config()
-	c := &Consumer{Consumer: of, stream: l.stream, leader: l}
+	c := &Consumer{Consumer: of, p: l.p, leader: l}
 	c.setAckPrefix()
 	c.dispatch = consumer.NewDispatch(config, of.Saved.Config, &of.State, l.replica.Store, now)
 	of.Led = c
 	c.watchInterest()
 	c.bind(now)
-	l.stream.setKnown(c, true)
-	l.stream.adviseConsumerLeader(of.Name, of.Saved.Config)
+	l.p.inbox.setKnown(c, true)
+	l.p.advisories.consumerLeader(of.Name, of.Saved.Config)
 }
 
 // setAckPrefix sets the subjects at which clients acknowledge messages.
 func (c *Consumer) setAckPrefix() {
-	c.prefix = jsapi.Scoped(jsapi.AckPrefix(c.stream.name, c.Name), c.stream.tenant.replyScope())
+	c.prefix = jsapi.Scoped(jsapi.AckPrefix(c.p.name, c.Name), c.p.tenant.replyScope())
 }
 
 // end stops delivering. Clients that are waiting for messages receive the reason.
 func (c *Consumer) end(reason string) {
-	c.stream.setKnown(c, false)
+	c.p.inbox.setKnown(c, false)
 	if c.watch != nil {
 		c.watch.Stop()
 	}
@@ -110,7 +110,7 @@ func (c *Consumer) Removed() { c.end(consumer.ConsumerDeleted) }
 // watchInterest notifies the consumer when clients subscribe to its deliver subject, or stop.
 func (c *Consumer) watchInterest() {
 	if to := c.Saved.Config.DeliverSubject; to != "" {
-		c.watch = c.stream.tenant.account.Watch(to, func() { c.stream.noteInterest(c) })
+		c.watch = c.p.tenant.account.Watch(to, func() { c.p.inbox.noteInterest(c) })
 	}
 }
 
@@ -118,7 +118,7 @@ func (c *Consumer) watchInterest() {
 func (c *Consumer) bind(now int64) {
 	if to := c.Saved.Config.DeliverSubject; to != "" {
 		_, api := jsapi.ParseAddress(to) // streams may not send API requests
-		c.bound = !api && c.stream.tenant.hasReceiver(to, c.Saved.Config.DeliverGroup)
+		c.bound = !api && c.p.tenant.hasReceiver(to, c.Saved.Config.DeliverGroup)
 		c.dispatch.Bind(now, c.bound)
 	}
 	c.wake()

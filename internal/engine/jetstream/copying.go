@@ -144,8 +144,16 @@ func (e *Engine) snapshotFailed(ctx context.Context, what string, err error) {
 	}
 }
 
+// snapshots sends a partition's state to replicas that are too far behind or damaged, and installs the state that
+// another server sends.
+type snapshots struct {
+	p          *Partition
+	handOverAt int64 // the earliest time for the next attempt to hand over a damaged partition
+}
+
 // Behind implements consensus.Source.
-func (p *Partition) Behind(l *consensus.Log, to consensus.Node) {
+func (sn *snapshots) Behind(l *consensus.Log, to consensus.Node) {
+	p := sn.p
 	e := p.engine
 	if !e.cluster.beginOutgoing(p.id, to) {
 		return
@@ -155,7 +163,7 @@ func (p *Partition) Behind(l *consensus.Log, to consensus.Node) {
 		case e.cluster.snapshotSlots <- struct{}{}:
 			upTo, what := uint64(0), fmt.Sprintf("stream %q", p.name)
 			if base, err := e.baseOf(ctx, p.id, l.Server(to)); err == nil {
-				upTo = e.sendSnapshot(ctx, l, to, what, func(w io.Writer) (uint64, error) { return p.writeSnapshot(ctx, w, l, to, base) })
+				upTo = e.sendSnapshot(ctx, l, to, what, func(w io.Writer) (uint64, error) { return sn.write(ctx, w, l, to, base) })
 			} else {
 				e.snapshotFailed(ctx, what, err)
 			}
@@ -241,9 +249,10 @@ func (e *Engine) base(id journal.ID) (base *replica.Base, preparing bool) {
 	return nil, false
 }
 
-// writeSnapshot reads the state in pieces, so that the loop can do other work in between. With a base, it leaves out what
+// write reads the state in pieces, so that the loop can do other work in between. With a base, it leaves out what
 // that contains.
-func (p *Partition) writeSnapshot(ctx context.Context, w io.Writer, l *consensus.Log, to consensus.Node, base *replica.Base) (uint64, error) {
+func (sn *snapshots) write(ctx context.Context, w io.Writer, l *consensus.Log, to consensus.Node, base *replica.Base) (uint64, error) {
+	p := sn.p
 	if err := writeSection(w, sectionStream, binary.LittleEndian.AppendUint64(nil, uint64(p.id))); err != nil {
 		return 0, err
 	}
@@ -332,7 +341,7 @@ func (e *Engine) receiveSnapshot(ctx context.Context, _ uint64, r io.ReadCloser)
 		return errNoStream
 	}
 	defer e.cluster.supersede(id, r)()
-	err = p.readSnapshot(ctx, r)
+	err = p.snapshots.read(ctx, r)
 	if err != nil && ctx.Err() == nil {
 		e.log.Warn(fmt.Sprintf("Stream %q could not be copied from the server that leads it; it is tried again: %v", p.name, err))
 	}
@@ -382,7 +391,8 @@ func (p *Partition) inLoop(run func() error) (err error) {
 	}
 }
 
-func (p *Partition) readSnapshot(ctx context.Context, r io.Reader) error {
+func (sn *snapshots) read(ctx context.Context, r io.Reader) error {
+	p := sn.p
 	kind, body, err := readSection(r)
 	if err != nil {
 		return err
@@ -416,7 +426,7 @@ func (p *Partition) readSnapshot(ctx context.Context, r io.Reader) error {
 			if err != nil {
 				return err
 			}
-			return p.install(ctx, c, at, rest)
+			return sn.install(ctx, c, at, rest)
 		default:
 			err = errSection
 		}
@@ -427,7 +437,8 @@ func (p *Partition) readSnapshot(ctx context.Context, r io.Reader) error {
 }
 
 // install replaces the replica's data by a copy. In the meantime, the replica takes no part in the log.
-func (p *Partition) install(ctx context.Context, c *replica.Copy, at journal.Position, rest []byte) error {
+func (sn *snapshots) install(ctx context.Context, c *replica.Copy, at journal.Position, rest []byte) error {
+	p := sn.p
 	var l *consensus.Log
 	than := at
 	err := p.inLoop(func() error {
@@ -452,7 +463,7 @@ func (p *Partition) install(ctx context.Context, c *replica.Copy, at journal.Pos
 	if err != nil {
 		err = errors.Join(err, c.Discard()) // before the folder is opened
 	}
-	if err = errors.Join(err, p.inLoop(p.reopen)); err == nil {
+	if err = errors.Join(err, p.inLoop(sn.reopen)); err == nil {
 		what := "was copied from another server: here it was damaged, or lacked more than the journals keep"
 		if c.Partial() {
 			what = "was completed from another server: it lacked more than the journals keep"
@@ -463,17 +474,18 @@ func (p *Partition) install(ctx context.Context, c *replica.Copy, at journal.Pos
 }
 
 // reopen makes the replica continue from what is on the disk, as after a restart.
-func (p *Partition) reopen() error {
+func (sn *snapshots) reopen() error {
+	p := sn.p
 	p.inbox.mu.Lock()
-	p.work.commits, p.inbox.commits = nil, nil // the log sends them again, or the copy contains them
+	p.loop.work.commits, p.inbox.commits = nil, nil // the log sends them again, or the copy contains them
 	p.inbox.mu.Unlock()
 	if err := p.replica.Reopen(); err != nil {
 		p.engine.log.Error(fmt.Sprintf("Stream %q of account %q is offline: %v", p.name, p.tenant.account.Name, err))
 		return err
 	}
-	p.ended, p.answered = nil, 0
+	p.ended, p.auditor.answered = nil, 0
 	p.fault.Store(nil)
 	p.updateUsage()
-	p.lastWork = p.now()
+	p.checkpointer.lastWork = p.now()
 	return nil
 }

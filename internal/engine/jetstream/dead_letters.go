@@ -60,7 +60,7 @@ func (r *request) allowsDeadLetter(c *jsapi.StreamConfig) bool {
 
 // publishDeadLetter publishes a message that no client has processed as a dead letter. The answer confirms that it is stored.
 func (l *leader) publishDeadLetter(c *Consumer, seq, deliveries uint64, reason string) {
-	p := l.stream
+	p := l.p
 	config := l.replica.Machine.Config()
 	m, ok, err := l.replica.Store.Load(seq)
 	if err != nil {
@@ -116,7 +116,7 @@ func (p *Partition) confirmDeadLetter(m *local.Msg) {
 func (l *leader) deadLetterExpired(seq uint64) {
 	if at := l.replica.Applied(); at != l.deadLetterIndex { // reading the clock for each message would take as long as removing it
 		l.deadLetterIndex = at
-		if now := l.stream.now(); now >= l.deadLetterUntil {
+		if now := l.p.now(); now >= l.deadLetterUntil {
 			l.findDeadLetterConsumers(now)
 		}
 	}

@@ -91,9 +91,9 @@ func (l *leader) reportNow(now int64) {
 		if c.dispatch == nil {
 			continue
 		}
-		if body, ok := c.dispatch.Report(l.stream.scratch[:0]); ok {
+		if body, ok := c.dispatch.Report(l.p.out.scratch[:0]); ok {
 			command = replica.AppendState(command, c.Name, body)
-			l.stream.scratch = body
+			l.p.out.scratch = body
 		}
 	}
 	clear(l.toReport)
@@ -128,18 +128,18 @@ func (l *leader) proposeReport(now int64, pr proposal) {
 func (l *leader) confirm(replies []byte) {
 	for len(replies) > 0 {
 		n, size := binary.Uvarint(replies)
-		l.stream.send(replies[size:size+int(n)], nil, nil, nil)
+		l.p.out.send(replies[size:size+int(n)], nil, nil, nil)
 		replies = replies[size+int(n):]
 	}
 }
 
 // handleInput handles a client's message to a consumer.
 func (l *leader) handleInput(now int64, m *consumerInput) {
-	text := func(p span) []byte { return l.stream.work.text[p.from:p.to] }
+	text := func(p span) []byte { return l.p.loop.work.text[p.from:p.to] }
 	c := m.consumer
 	if c.dispatch == nil {
 		if m.kind == pullInput {
-			l.stream.status(text(m.reply), &consumer.Status{Text: consumer.ConsumerDeleted})
+			l.p.out.status(text(m.reply), &consumer.Status{Text: consumer.ConsumerDeleted})
 		}
 		return
 	}
@@ -147,7 +147,7 @@ func (l *leader) handleInput(now int64, m *consumerInput) {
 	switch m.kind {
 	case pullInput:
 		if !jsapi.ServesLevel(wire.Field(text(m.header), jsapi.HdrRequiredAPILevel)) {
-			l.stream.status(text(m.reply), &consumer.Status{Text: jsapi.StatusRequiredLevel})
+			l.p.out.status(text(m.reply), &consumer.Status{Text: jsapi.StatusRequiredLevel})
 			return
 		}
 		l.pull(now, c, text(m.reply), text(m.body))
@@ -175,7 +175,7 @@ func (l *leader) pull(now int64, c *Consumer, reply, body []byte) {
 	p, err := jsapi.ParsePull(body)
 	if err != nil {
 		refused := consumer.BadRequest(err)
-		l.stream.status(reply, &refused)
+		l.p.out.status(reply, &refused)
 		return
 	}
 	c.dispatch.Pull(now, string(reply), &p, (*outlet)(c))
@@ -208,9 +208,9 @@ func headersOnly(header []byte, size int) []byte {
 type outlet Consumer
 
 func (o *outlet) Deliver(to string, seq uint64, d jsapi.Delivery, pin string) bool {
-	p := o.stream
+	p := o.p
 	target := unsafe.Slice(unsafe.StringData(to), len(to))
-	hit := p.pub.Lookup(target)
+	hit := p.out.pub.Lookup(target)
 	if hit.Empty() {
 		return false
 	}
@@ -229,30 +229,30 @@ func (o *outlet) Deliver(to string, seq uint64, d jsapi.Delivery, pin string) bo
 		header = wire.SetField(nil, header, jsapi.HdrPinID, []byte(pin))
 	}
 	var m wire.Msg
-	p.tail = m.Compose(p.tail, msg.Subject, p.replies.Subject(o.prefix, &d), header, body)
+	p.out.tail = m.Compose(p.out.tail, msg.Subject, p.out.replies.Subject(o.prefix, &d), header, body)
 	m.Copied = true
-	return p.pub.PublishTo(target, &m, hit) > 0
+	return p.out.pub.PublishTo(target, &m, hit) > 0
 }
 
 func (o *outlet) Status(to string, st consumer.Status) {
-	scope := o.stream.tenant.replyScope()
+	scope := o.p.tenant.replyScope()
 	st.Reply, st.Stalled = jsapi.Scoped(st.Reply, scope), jsapi.Scoped(st.Stalled, scope)
-	o.stream.status([]byte(to), &st)
+	o.p.out.status([]byte(to), &st)
 }
 
-func (p *Partition) status(to []byte, st *consumer.Status) {
-	p.scratch = st.AppendTo(p.scratch[:0])
-	p.send(to, []byte(st.Reply), p.scratch, nil)
+func (out *outbox) status(to []byte, st *consumer.Status) {
+	out.scratch = st.AppendTo(out.scratch[:0])
+	out.send(to, []byte(st.Reply), out.scratch, nil)
 }
 
-func (o *outlet) Listens(to string) bool { return o.stream.tenant.listens(to) }
+func (o *outlet) Listens(to string) bool { return o.p.tenant.listens(to) }
 
 func (o *outlet) NewID() string { return newID() }
 
 // send publishes a message from the server.
-func (p *Partition) send(subject, reply, header, payload []byte) {
+func (out *outbox) send(subject, reply, header, payload []byte) {
 	var m wire.Msg
-	p.tail = m.Compose(p.tail, subject, reply, header, payload)
+	out.tail = m.Compose(out.tail, subject, reply, header, payload)
 	m.Copied = true
-	p.pub.Publish(&m, p.pub.Lookup(subject), false)
+	out.pub.Publish(&m, out.pub.Lookup(subject), false)
 }

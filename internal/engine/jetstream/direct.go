@@ -29,15 +29,16 @@ const (
 const directSubjectsMax = 1024
 
 // getDirect passes a direct get to the loop, which answers with the stored messages.
-func (p *Partition) getDirect(to *jsapi.Address, who sublist.Sink, m *wire.Msg) bool {
+func (d *directGets) getDirect(to *jsapi.Address, who sublist.Sink, m *wire.Msg) bool {
+	p := d.p
 	if len(m.Reply) == 0 {
 		return true
 	}
 	size := directSize + int64(len(m.Body))
-	if p.directBytes.Load() > directWaiting {
+	if d.waitingBytes.Load() > directWaiting {
 		return false
 	}
-	p.directBytes.Add(size)
+	d.waitingBytes.Add(size)
 	reply := slices.Clone(m.Reply)
 	q, status := jsapi.ParseDirectGet(to, m.Body[m.Header:])
 	if !servesLevel(m) {
@@ -45,15 +46,15 @@ func (p *Partition) getDirect(to *jsapi.Address, who sublist.Sink, m *wire.Msg) 
 	}
 	p.enqueue(who, op{
 		run: func() {
-			p.directBytes.Add(-size)
+			d.waitingBytes.Add(-size)
 			if status != "" {
-				p.answerStatus(reply, status)
+				p.out.answerStatus(reply, status)
 				return
 			}
-			p.direct(reply, &q)
+			p.reader.direct(reply, &q)
 		},
 		refuse: func(err *jsapi.Error) {
-			p.directBytes.Add(-size)
+			d.waitingBytes.Add(-size)
 			p.tenant.client.Publish(string(reply), "", statusHeader("503 "+err.Description), nil)
 		},
 	})
@@ -68,58 +69,64 @@ func servesLevel(m *wire.Msg) bool {
 // getLast answers a direct get whose subject contains the requested subject, which clients of key-value buckets send
 // all the time. It runs on the requester's goroutine if the loop is idle, and allocates nothing. It returns false if
 // the loop has to answer.
-func (p *Partition) getLast(subj []byte, m *wire.Msg, b *sublist.Batch) bool {
-	if len(m.Reply) == 0 || !p.assignment.Load().Config.AllowDirect || !servesLevel(m) || !p.borrowLoop(b.Origin) {
+func (d *directGets) getLast(subj []byte, m *wire.Msg, b *sublist.Batch) bool {
+	p := d.p
+	if len(m.Reply) == 0 || !p.assignment.Load().Config.AllowDirect || !servesLevel(m) || !p.inbox.borrowLoop(b.Origin) {
 		return false
 	}
-	p.lastWork, p.pub.Now = p.now(), b.Now
+	p.checkpointer.lastWork, p.out.pub.Now = p.now(), b.Now
 	last, ok, err := p.replica.Store.Load(p.replica.Store.LastOf(subj))
-	p.answerWith(m.Reply, &last, ok, err, false)
+	p.reader.answerWith(m.Reply, &last, ok, err, false)
 	// The answer is flushed together with everything else that the requester's batch causes.
-	b.Touched = append(b.Touched, p.pub.Touched...)
-	clear(p.pub.Touched)
-	p.pub.Touched, p.pub.Slow, p.pub.SlowBy = p.pub.Touched[:0], nil, 0
-	p.returnLoop()
+	b.Touched = append(b.Touched, p.out.pub.Touched...)
+	clear(p.out.pub.Touched)
+	p.out.pub.Touched, p.out.pub.Slow, p.out.pub.SlowBy = p.out.pub.Touched[:0], nil, 0
+	p.inbox.returnLoop()
 	return true
 }
 
 func statusHeader(text string) []byte { return []byte("NATS/1.0 " + text + "\r\n\r\n") }
 
-func (p *Partition) answerStatus(reply []byte, text string) {
-	p.send(reply, nil, statusHeader(text), nil)
+func (out *outbox) answerStatus(reply []byte, text string) {
+	out.send(reply, nil, statusHeader(text), nil)
 }
 
-func (p *Partition) direct(reply []byte, q *jsapi.MsgGetRequest) {
+// reader finds the stored messages that clients ask for.
+type reader struct{ p *Partition }
+
+func (rd *reader) direct(reply []byte, q *jsapi.MsgGetRequest) {
 	switch {
 	case len(q.MultiLast) > 0:
-		p.directLasts(reply, q)
+		rd.directLasts(reply, q)
 	case q.Batch != 0:
-		p.directBatch(reply, q)
+		rd.directBatch(reply, q)
 	default:
-		m, ok, err := p.find(q)
-		p.answerWith(reply, &m, ok, err, q.NoHeaders)
+		m, ok, err := rd.find(q)
+		rd.answerWith(reply, &m, ok, err, q.NoHeaders)
 	}
 }
 
 // answerWith sends the requested message, or the reason why there is none.
-func (p *Partition) answerWith(reply []byte, m *stream.Message, ok bool, err error, bare bool) {
+func (rd *reader) answerWith(reply []byte, m *stream.Message, ok bool, err error, bare bool) {
+	p := rd.p
 	switch {
 	case err != nil:
-		p.answerStatus(reply, "500 "+err.Error())
+		p.out.answerStatus(reply, "500 "+err.Error())
 	case !ok:
-		p.answerStatus(reply, notFound)
+		p.out.answerStatus(reply, notFound)
 	case bare:
-		p.send(reply, nil, nil, m.Body)
+		p.out.send(reply, nil, nil, m.Body)
 	default:
-		p.send(reply, nil, p.directHeader(m, nil), m.Body)
+		p.out.send(reply, nil, rd.directHeader(m, nil), m.Body)
 	}
 }
 
 // batchPlace is the part of a message's header that describes its batch.
 type batchPlace struct{ pending, last, upTo uint64 }
 
-func (p *Partition) directHeader(m *stream.Message, place *batchPlace) []byte {
-	h := wire.OpenHeader(p.scratch[:0], m.Header, nil)
+func (rd *reader) directHeader(m *stream.Message, place *batchPlace) []byte {
+	p := rd.p
+	h := wire.OpenHeader(p.out.scratch[:0], m.Header, nil)
 	h = appendField(h, jsapi.HdrStream, p.name)
 	h = appendField(h, jsapi.HdrSubject, m.Subject)
 	h = appendNumber(h, jsapi.HdrSeq, m.Seq)
@@ -129,8 +136,8 @@ func (p *Partition) directHeader(m *stream.Message, place *batchPlace) []byte {
 		h = appendNumber(h, jsapi.HdrNumPending, place.pending)
 		h = appendNumber(h, jsapi.HdrLastSeq, place.last)
 	}
-	p.scratch = append(h, "\r\n"...)
-	return p.scratch
+	p.out.scratch = append(h, "\r\n"...)
+	return p.out.scratch
 }
 
 func appendField[T string | []byte](dst []byte, name string, value T) []byte {
@@ -142,33 +149,34 @@ func appendNumber(dst []byte, name string, value uint64) []byte {
 }
 
 // endBatch reports that no more messages follow.
-func (p *Partition) endBatch(reply []byte, place *batchPlace) {
-	h := append(p.scratch[:0], "NATS/1.0 "+endOfBatch+"\r\n"...)
+func (rd *reader) endBatch(reply []byte, place *batchPlace) {
+	p := rd.p
+	h := append(p.out.scratch[:0], "NATS/1.0 "+endOfBatch+"\r\n"...)
 	h = appendNumber(h, jsapi.HdrNumPending, place.pending)
 	h = appendNumber(h, jsapi.HdrLastSeq, place.last)
 	if place.upTo > 0 {
 		h = appendNumber(h, jsapi.HdrUpToSeq, place.upTo)
 	}
-	p.scratch = append(h, "\r\n"...)
-	p.send(reply, nil, p.scratch, nil)
+	p.out.scratch = append(h, "\r\n"...)
+	p.out.send(reply, nil, p.out.scratch, nil)
 }
 
 // directBytesMax limits an answer if the request does not.
 const directBytesMax = 32 << 20
 
 // directBatch sends messages one after the other.
-func (p *Partition) directBatch(reply []byte, q *jsapi.MsgGetRequest) {
+func (rd *reader) directBatch(reply []byte, q *jsapi.MsgGetRequest) {
 	seq := max(q.Seq, 1)
 	if q.StartTime != nil {
-		seq = p.sequenceAt(jsapi.Nanos(*q.StartTime))
+		seq = rd.sequenceAt(jsapi.Nanos(*q.StartTime))
 	}
 	filters := q.NextOf
 	if q.NextFor != "" {
 		filters = []string{q.NextFor}
 	}
 	var place batchPlace
-	if place.pending = p.replica.Store.Pending(filters, seq); place.pending == 0 {
-		p.answerStatus(reply, notFound)
+	if place.pending = rd.p.replica.Store.Pending(filters, seq); place.pending == 0 {
+		rd.p.out.answerStatus(reply, notFound)
 		return
 	}
 	left := directBytesMax
@@ -176,52 +184,52 @@ func (p *Partition) directBatch(reply []byte, q *jsapi.MsgGetRequest) {
 		left = q.MaxBytes
 	}
 	for n := 0; n < q.Batch && left > 0 && place.pending > 0; n++ {
-		found, ok := p.replica.Store.Next(filters, seq)
+		found, ok := rd.p.replica.Store.Next(filters, seq)
 		if !ok {
 			break
 		}
-		size, ok := p.sendDirect(reply, found.Seq, &place, q.NoHeaders)
+		size, ok := rd.sendDirect(reply, found.Seq, &place, q.NoHeaders)
 		if !ok {
 			break
 		}
 		left -= size
 		seq = found.Seq + 1
 	}
-	p.endBatch(reply, &place)
+	rd.endBatch(reply, &place)
 }
 
 // sendDirect sends one message of a batch.
-func (p *Partition) sendDirect(reply []byte, seq uint64, place *batchPlace, bare bool) (size int, ok bool) {
-	m, ok, err := p.replica.Store.Load(seq)
+func (rd *reader) sendDirect(reply []byte, seq uint64, place *batchPlace, bare bool) (size int, ok bool) {
+	m, ok, err := rd.p.replica.Store.Load(seq)
 	if !ok || err != nil {
 		return 0, false
 	}
 	place.pending--
 	var header []byte
 	if !bare {
-		header = p.directHeader(&m, place)
+		header = rd.directHeader(&m, place)
 	}
-	p.send(reply, nil, header, m.Body)
+	rd.p.out.send(reply, nil, header, m.Body)
 	place.last = seq
 	return len(m.Subject) + len(m.Header) + len(m.Body), true
 }
 
 // directLasts sends the last message of each subject, as of a sequence or a time.
-func (p *Partition) directLasts(reply []byte, q *jsapi.MsgGetRequest) {
-	upTo := p.replica.Store.Last()
+func (rd *reader) directLasts(reply []byte, q *jsapi.MsgGetRequest) {
+	upTo := rd.p.replica.Store.Last()
 	if q.UpToSeq > 0 {
 		upTo = min(upTo, q.UpToSeq)
 	}
 	if q.UpToTime != nil {
-		upTo = min(upTo, p.sequenceAt(jsapi.Nanos(*q.UpToTime))-1)
+		upTo = min(upTo, rd.sequenceAt(jsapi.Nanos(*q.UpToTime))-1)
 	}
-	lasts, ok := p.lastsOf(q.MultiLast, upTo)
+	lasts, ok := rd.lastsOf(q.MultiLast, upTo)
 	switch {
 	case !ok:
-		p.answerStatus(reply, tooMany)
+		rd.p.out.answerStatus(reply, tooMany)
 		return
 	case len(lasts) == 0:
-		p.answerStatus(reply, noResults)
+		rd.p.out.answerStatus(reply, noResults)
 		return
 	}
 	from, _ := slices.BinarySearch(lasts, q.Seq)
@@ -235,21 +243,21 @@ func (p *Partition) directLasts(reply []byte, q *jsapi.MsgGetRequest) {
 		if q.Batch > 0 && i == q.Batch || left <= 0 {
 			break
 		}
-		size, ok := p.sendDirect(reply, seq, &place, false)
+		size, ok := rd.sendDirect(reply, seq, &place, false)
 		if !ok {
 			break
 		}
 		left -= size
 	}
-	p.endBatch(reply, &place)
+	rd.endBatch(reply, &place)
 }
 
 // lastsOf finds, for each subject that matches a filter, the last message up to a sequence; ok is false if there are
 // too many.
-func (p *Partition) lastsOf(filters []string, upTo uint64) (lasts []uint64, ok bool) {
+func (rd *reader) lastsOf(filters []string, upTo uint64) (lasts []uint64, ok bool) {
 	var older []string
 	for _, f := range filters {
-		p.replica.Store.Subjects(f, func(name []byte, first, last, _ uint64) bool {
+		rd.p.replica.Store.Subjects(f, func(name []byte, first, last, _ uint64) bool {
 			switch {
 			case last <= upTo:
 				lasts = append(lasts, last)
@@ -260,7 +268,7 @@ func (p *Partition) lastsOf(filters []string, upTo uint64) (lasts []uint64, ok b
 		})
 	}
 	for _, name := range older {
-		if last := p.replica.Store.LastUpTo([]byte(name), upTo); last > 0 {
+		if last := rd.p.replica.Store.LastUpTo([]byte(name), upTo); last > 0 {
 			lasts = append(lasts, last)
 		}
 	}

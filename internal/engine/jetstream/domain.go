@@ -131,8 +131,8 @@ func (e *Engine) loadNeighbour() error {
 // readdress updates the subjects at which a stream that this server leads receives messages of clients. It runs in the
 // loop.
 func (p *Partition) readdress() {
-	p.directGets.set(p, false)
-	p.updateDirectSubs()
+	p.directGets.set(false)
+	p.directGets.updateSubs()
 	l := p.leader
 	if l == nil || p.ended != nil || l.leaving {
 		return

@@ -68,7 +68,8 @@ type Options struct {
 // longLock is a lock that may be held for a long time, while files are being opened.
 type longLock chan struct{}
 
-func (t longLock) Lock()   { t <- struct{}{} }
+func (t longLock) Lock() { t <- struct{}{} }
+
 func (t longLock) Unlock() { <-t }
 
 // Limits may change while streams are open. 0 means no limit.
@@ -216,14 +217,14 @@ func (e *Engine) Close() error {
 	}
 	for _, t := range tenants {
 		for _, p := range t.list() {
-			p.stopWaiting()
+			p.inbox.stopWaiting()
 		}
 	}
 	e.tasks.Close()
 	for _, t := range tenants {
 		t.client.Close()
 		for _, p := range t.list() {
-			p.seal()
+			p.inbox.seal()
 			errs = append(errs, p.replica.Stop())
 		}
 	}
@@ -310,11 +311,10 @@ func (e *Engine) await(all []<-chan struct{}) {
 }
 
 func (t *tenant) newStream(a *Assignment) *Partition {
-	p := &Partition{engine: t.engine, tenant: t, id: a.ID, name: a.Config.Name}
+	p := (&Partition{engine: t.engine, tenant: t, id: a.ID, name: a.Config.Name}).connectParts()
 	p.assignment.Store(a)
-	p.drained.L, p.woken.L = &p.inbox.mu, &p.inbox.mu
-	p.pub = broker.New(t.account, rand.Uint64())
-	p.setPrefix()
+	p.out.pub = broker.New(t.account, rand.Uint64())
+	p.out.setPrefix()
 	return p
 }
 
@@ -352,11 +352,11 @@ func (t *tenant) loadRestored(a *Assignment, from *replica.Restoration) (*Partit
 	switch {
 	case err != nil || unsettled == 0 || p.Replicated(): // otherwise the leader does it
 	case unsettled == journal.Control:
-		if err = p.configure(a.Config, unsettled); err != nil {
+		if err = p.settings.configure(a.Config, unsettled); err != nil {
 			p.ask(func() { p.replica.Fence(err) }, func(*jsapi.Error) {})
 		}
 	default:
-		_ = p.configure(a.Config, unsettled) // the next start tries again
+		_ = p.settings.configure(a.Config, unsettled) // the next start tries again
 	}
 	return p, err
 }
@@ -379,14 +379,14 @@ type startupWork struct {
 // open opens the replica. If unsettled is not 0, the log needs another command with the settings, of that kind.
 func (p *Partition) open(a *Assignment, from *replica.Restoration) (unsettled journal.Kind, err error) {
 	p.inbox.active = true // the loop must not run before the replica is open
-	defer p.returnLoop()
+	defer p.inbox.returnLoop()
 	var join func(journal.Position, consensus.Members, replica.Owner) (replica.Log, error)
 	if p.Replicated() {
 		join = p.join
 	}
 	options := p.engine.replicaOptions(a)
 	options.Join, options.Restored = join, from
-	p.replica, err = replica.Open(options, p)
+	p.replica, err = replica.Open(options, replicaHost{p, &p.inbox, &p.checkpointer, &p.snapshots})
 	if err != nil {
 		return 0, err
 	}
@@ -397,9 +397,9 @@ func (p *Partition) open(a *Assignment, from *replica.Restoration) (unsettled jo
 		unsettled = journal.Passing
 	}
 	p.updateUsage()
-	p.lastWork = p.now()
+	p.checkpointer.lastWork = p.now()
 	due, ok := machine.Due()
-	p.startup = startupWork{removals: ok && due <= p.lastWork, erasures: p.replica.Erasing()}
+	p.startup = startupWork{removals: ok && due <= p.checkpointer.lastWork, erasures: p.replica.Erasing()}
 	if term := p.inbox.takeTerm(); term != nil {
 		p.setTerm(*term)
 		if l := p.leader; l != nil {
@@ -418,7 +418,8 @@ func (e *Engine) messagesDir(id journal.ID) string {
 }
 
 // configure changes the settings of the stream, and returns when they are in force.
-func (p *Partition) configure(config *jsapi.StreamConfig, kind journal.Kind) error {
+func (s *settings) configure(config *jsapi.StreamConfig, kind journal.Kind) error {
+	p := s.p
 	done := make(chan error, 1)
 	p.ask(func() {
 		next := *p.assignment.Load()

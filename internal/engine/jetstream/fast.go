@@ -33,7 +33,8 @@ type fastRun struct {
 	risk   bool // the log may refuse any message
 }
 
-func (p *Partition) loadFastLimits(r *fastRun) {
+func (bs *batching) loadFastLimits(r *fastRun) {
+	p := bs.p
 	e, config := p.engine, p.assignment.Load().Config
 	b := &e.limits.Load().Batching
 	r.now, r.limits = p.now(), stream.FastLimits{Open: cmp.Or(max(0, b.Open), fastOpen), Held: fastHeld}
@@ -45,8 +46,8 @@ func (p *Partition) loadFastLimits(r *fastRun) {
 }
 
 // fastMessage handles a message whose reply subject belongs to a fast batch. The caller holds the inbox's lock.
-func (p *Partition) fastMessage(r *fastRun, w *batch, subject []byte, m *wire.Msg) {
-	config := p.assignment.Load().Config
+func (bs *batching) fastMessage(r *fastRun, w *batch, subject []byte, m *wire.Msg) {
+	config := bs.p.assignment.Load().Config
 	member, ok := jsapi.ReadFastMember(m.Reply)
 	var why *jsapi.Error
 	switch {
@@ -60,29 +61,29 @@ func (p *Partition) fastMessage(r *fastRun, w *batch, subject []byte, m *wire.Ms
 		why = jsapi.ErrBatchPublishInvalidPattern
 	}
 	if why != nil {
-		p.inbox.answerFast(m.Reply, &stream.FastStep{Refused: why})
+		bs.answerFast(m.Reply, &stream.FastStep{Refused: why})
 		return
 	}
-	p.addFast(r, w, stream.FastHeld{Subject: subject, Reply: m.Reply, Header: stored(m.Body[:m.Header]), Body: m.Body[m.Header:], Member: member})
+	bs.addFast(r, w, stream.FastHeld{Subject: subject, Reply: m.Reply, Header: stored(m.Body[:m.Header]), Body: m.Body[m.Header:], Member: member})
 }
 
 // addFast adds a message to the next command, unless it has to wait. The caller holds the inbox's lock.
-func (p *Partition) addFast(r *fastRun, w *batch, h stream.FastHeld) {
+func (bs *batching) addFast(r *fastRun, w *batch, h stream.FastHeld) {
 	if r.now == 0 {
-		p.loadFastLimits(r)
+		bs.loadFastLimits(r)
 	}
-	in, e := &p.inbox, p.engine
-	before := in.fast.Len()
-	step := in.fast.Add(r.now, r.limits, &h.Member, r.risk || len(h.Header) > 0 && mayRefuse(h.Header))
-	e.countFast(in.fast.Len() - before)
-	if in.due == 0 && in.fast.Len() > 0 {
-		in.due = r.now + int64(e.limits.Load().Batching.timeout())
+	in, e := &bs.p.inbox, bs.p.engine
+	before := bs.fast.Len()
+	step := bs.fast.Add(r.now, r.limits, &h.Member, r.risk || len(h.Header) > 0 && mayRefuse(h.Header))
+	e.countFast(bs.fast.Len() - before)
+	if bs.due == 0 && bs.fast.Len() > 0 {
+		bs.due = r.now + int64(e.limits.Load().Batching.timeout())
 	}
-	in.answerFast(h.Reply, &step)
+	bs.answerFast(h.Reply, &step)
 	if of := step.Hold; of != nil {
 		h.Subject, h.Reply, h.Header, h.Body = bytes.Clone(h.Subject), bytes.Clone(h.Reply), bytes.Clone(h.Header), bytes.Clone(h.Body)
 		h.Member.ID, h.Member.Reply = []byte(of.ID), h.Reply
-		in.fast.Hold(of, h)
+		bs.fast.Hold(of, h)
 	}
 	if step.Store == nil {
 		return
@@ -116,29 +117,30 @@ func (e *Engine) countFast(n int) {
 }
 
 // answerFast leaves the answers to a message of a fast batch to the loop.
-func (in *inbox) answerFast(reply []byte, step *stream.FastStep) {
+func (bs *batching) answerFast(reply []byte, step *stream.FastStep) {
+	in := &bs.p.inbox
 	if len(in.text) > inputBytesMax || step.Refused == nil && step.Done == nil && len(step.Answers) == 0 {
 		return
 	}
 	to := in.put(reply)
 	for _, a := range step.Answers {
-		in.notes = append(in.notes, batchNote{reply: to, body: in.put(marshal(a))})
+		bs.notes = append(bs.notes, batchNote{reply: to, body: in.put(marshal(a))})
 	}
 	if step.Done != nil && step.Done.Reply != nil {
 		to = in.put(step.Done.Reply)
 	}
 	if step.Refused != nil || step.Done != nil {
-		in.notes = append(in.notes, batchNote{reply: to, err: step.Refused, done: step.Done})
+		bs.notes = append(bs.notes, batchNote{reply: to, err: step.Refused, done: step.Done})
 	}
 }
 
 // appliedFast records the results of the messages of fast batches in a command, and releases those that were waiting
 // for it. why is nil if the command is in the log.
-func (p *Partition) appliedFast(b *batch, out *stream.Outcome, why *jsapi.Error) {
+func (bs *batching) appliedFast(b *batch, out *stream.Outcome, why *jsapi.Error) {
 	if len(b.fast) == 0 {
 		return
 	}
-	in := &p.inbox
+	in := &bs.p.inbox
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	run := fastRun{}
@@ -151,33 +153,34 @@ func (p *Partition) appliedFast(b *batch, out *stream.Outcome, why *jsapi.Error)
 				seq = r.Seq
 			}
 		}
-		open := in.fast.Len()
-		step := in.fast.Applied(m.of, m.number, seq, refused)
-		p.engine.countFast(in.fast.Len() - open)
+		open := bs.fast.Len()
+		step := bs.fast.Applied(m.of, m.number, seq, refused)
+		bs.p.engine.countFast(bs.fast.Len() - open)
 		if refused != nil && step.Refused == nil && len(step.Answers) > 0 { // otherwise refuse counts it
-			p.refused.Add(1)
+			bs.p.out.refused.Add(1)
 		}
-		in.answerFast(b.reply(m.replyRef), &step)
+		bs.answerFast(b.reply(m.replyRef), &step)
 		for {
-			h, ok := in.fast.Next(m.of)
+			h, ok := bs.fast.Next(m.of)
 			if !ok {
 				break
 			}
-			p.addFast(&run, in.currentBatch(), h)
+			bs.addFast(&run, in.currentBatch(), h)
 		}
 	}
 }
 
 // endFast sends the last acknowledgement of a batch.
-func (p *Partition) endFast(reply []byte, b *stream.FastBatch) {
+func (bs *batching) endFast(reply []byte, b *stream.FastBatch) {
 	seq, count := b.Final()
-	p.sendBatchAck(reply, b.ID, seq, count)
+	bs.sendAck(reply, b.ID, seq, count)
 }
 
-// sendBatchAck acknowledges a batch as a whole.
-func (p *Partition) sendBatchAck(reply []byte, id string, seq, count uint64) {
-	t := strconv.AppendUint(append(p.scratch[:0], p.prefix...), seq, 10)
+// sendAck acknowledges a batch as a whole.
+func (bs *batching) sendAck(reply []byte, id string, seq, count uint64) {
+	p := bs.p
+	t := strconv.AppendUint(append(p.out.scratch[:0], p.out.prefix...), seq, 10)
 	t = jsapi.AppendString(append(t, `,"batch":`...), id)
-	p.scratch = append(strconv.AppendUint(append(t, `,"count":`...), count, 10), '}')
-	p.send(reply, nil, nil, p.scratch)
+	p.out.scratch = append(strconv.AppendUint(append(t, `,"count":`...), count, 10), '}')
+	p.out.send(reply, nil, nil, p.out.scratch)
 }

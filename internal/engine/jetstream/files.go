@@ -62,7 +62,7 @@ func (e *Engine) idleAfter() int64 {
 func (p *Partition) releaseFiles() {
 	if p.engine.files.scarce() && p.replica.Durable() {
 		p.ask(func() {
-			p.lastWork = 0
+			p.checkpointer.lastWork = 0
 			p.replica.Checkpoint()
 			p.replica.AwaitCheckpoint()
 		}, func(*jsapi.Error) {})

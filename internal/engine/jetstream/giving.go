@@ -2,6 +2,7 @@ package jetstream
 
 import (
 	"sync"
+	"sync/atomic"
 
 	"dunlin/internal/core/sublist"
 	"dunlin/internal/proto/jsapi"
@@ -17,6 +18,9 @@ import (
 // In the same way, every server could answer the clients near it. But the question costs more than passing a small
 // message on to the leader and its answer back, for the leader as well.
 type directGets struct {
+	p            *Partition
+	waitingBytes atomic.Int64 // the size of the unanswered gets
+
 	mu      sync.Mutex
 	subs    []*sublist.Sub
 	stopped bool      // the stream has ended here
@@ -60,60 +64,59 @@ func (g *getQueue) free() {
 // directGroup is the queue group of all servers that answer direct gets.
 const directGroup = "_sys_"
 
-// updateDirectSubs makes the leader answer direct gets, if the stream's configuration allows them.
-func (p *Partition) updateDirectSubs() {
+// updateSubs makes the leader answer direct gets, if the stream's configuration allows them.
+func (d *directGets) updateSubs() {
+	p := d.p
 	if allowed := p.engine.cluster != nil && p.assignment.Load().Config.AllowDirect; !allowed || p.leads.Load() {
-		p.directGets.set(p, allowed)
+		d.set(allowed)
 	}
 }
 
 // coverForLeader makes a follower accept direct gets for as long as there is no leader. It is called periodically.
-func (p *Partition) coverForLeader() {
+func (d *directGets) coverForLeader() {
+	p := d.p
 	if log := p.log.Load(); log != nil && !p.leads.Load() {
-		p.directGets.set(p, p.assignment.Load().Config.AllowDirect && log.Leader() == 0)
+		d.set(p.assignment.Load().Config.AllowDirect && log.Leader() == 0)
 	}
 }
 
 // set subscribes or unsubscribes.
-func (g *directGets) set(p *Partition, on bool) {
-	g.mu.Lock()
-	old := g.subs
-	if on = on && !g.stopped; on == (old != nil) {
-		g.mu.Unlock()
+func (d *directGets) set(on bool) {
+	p := d.p
+	d.mu.Lock()
+	old := d.subs
+	if on = on && !d.stopped; on == (old != nil) {
+		d.mu.Unlock()
 		return
 	}
-	g.subs = nil
+	d.subs = nil
 	for _, sub := range old {
 		p.tenant.account.Unsubscribe(sub)
 	}
 	if on {
 		to := "$JS.API.DIRECT.GET." + p.name
 		for _, subj := range append(p.engine.addresses(to), p.engine.addresses(to+".>")...) {
-			sub := sublist.NewSub((*directSink)(p), []byte(subj), []byte(directGroup), nil)
-			g.subs = append(g.subs, sub)
+			sub := sublist.NewSub(d, []byte(subj), []byte(directGroup), nil)
+			d.subs = append(d.subs, sub)
 			p.tenant.account.Subscribe(sub)
 		}
 	}
-	g.mu.Unlock()
+	d.mu.Unlock()
 	p.tenant.account.Tell(false)
 }
 
 // stop ends it permanently.
-func (g *directGets) stop(p *Partition) {
-	g.mu.Lock()
-	g.stopped = true
-	g.mu.Unlock()
-	g.set(p, false)
+func (d *directGets) stop() {
+	d.mu.Lock()
+	d.stopped = true
+	d.mu.Unlock()
+	d.set(false)
 }
 
-// directSink receives direct gets for a stream.
-type directSink Partition
-
-func (d *directSink) Deliver(run []wire.Msg, _ *sublist.Sub, b *sublist.Batch) (taken int) {
-	p := (*Partition)(d)
+func (d *directGets) Deliver(run []wire.Msg, _ *sublist.Sub, b *sublist.Batch) (taken int) {
 	for i := range run {
 		m := &run[i]
-		if len(m.Reply) == 0 || p.leads.Load() && p.tryLast(m, b) || p.queueGet(m, b) {
+		if len(m.Reply) == 0 || d.p.leads.Load() && d.tryLast(m, b) || d.queueGet(m, b) {
 			taken++
 		}
 	}
@@ -121,95 +124,96 @@ func (d *directSink) Deliver(run []wire.Msg, _ *sublist.Sub, b *sublist.Batch) (
 }
 
 // tryLast is getLast for a subject that has not been parsed yet.
-func (p *Partition) tryLast(m *wire.Msg, b *sublist.Batch) bool {
+func (d *directGets) tryLast(m *wire.Msg, b *sublist.Batch) bool {
 	_, subj, ok := jsapi.ParseDirectLast(m.Subject)
-	return ok && len(m.Body) == m.Header && p.getLast(subj, m, b)
+	return ok && len(m.Body) == m.Header && d.getLast(subj, m, b)
 }
 
 // queueGet keeps a direct get for the loop. It returns false if too many are waiting.
-func (p *Partition) queueGet(m *wire.Msg, b *sublist.Batch) bool {
-	if p.directBytes.Load() > directWaiting {
+func (d *directGets) queueGet(m *wire.Msg, b *sublist.Batch) bool {
+	p := d.p
+	if d.waitingBytes.Load() > directWaiting {
 		return false
 	}
 	if p.leads.Load() {
 		g := getQueues.Get().(*getQueue)
 		g.add(m)
-		p.directBytes.Add(g.size())
-		p.enqueue(b.Origin, p.answerOp(g))
+		d.waitingBytes.Add(g.size())
+		p.enqueue(b.Origin, d.answerOp(g))
 		return true
 	}
-	g := &p.directGets
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if g.queued == nil {
-		g.queued = getQueues.Get().(*getQueue)
-		b.Touched = append(b.Touched, (*directSink)(p))
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.queued == nil {
+		d.queued = getQueues.Get().(*getQueue)
+		b.Touched = append(b.Touched, d)
 	}
-	before := g.queued.size()
-	g.queued.add(m)
-	p.directBytes.Add(g.queued.size() - before)
+	before := d.queued.size()
+	d.queued.add(m)
+	d.waitingBytes.Add(d.queued.size() - before)
 	return true
 }
 
 // Flush implements sublist.Flusher: a client has sent everything for now.
-func (d *directSink) Flush() {
-	p := (*Partition)(d)
-	p.directGets.mu.Lock()
-	g := p.directGets.queued
-	p.directGets.queued = nil
-	p.directGets.mu.Unlock()
+func (d *directGets) Flush() {
+	d.mu.Lock()
+	g := d.queued
+	d.queued = nil
+	d.mu.Unlock()
 	if g != nil {
-		p.answerLatest(g)
+		d.answerLatest(g)
 	}
 }
 
 // answerLatest answers once this server has everything that is committed now.
-func (p *Partition) answerLatest(g *getQueue) {
+func (d *directGets) answerLatest(g *getQueue) {
+	p := d.p
 	log := p.log.Load()
 	if log == nil {
-		p.Do(func() { p.forwardGets(g) })
+		p.Do(func() { d.forwardGets(g) })
 		return
 	}
 	log.Read(func(ok bool) {
 		if !ok {
-			p.Do(func() { p.forwardGets(g) })
+			p.Do(func() { d.forwardGets(g) })
 			return
 		}
-		o := p.answerOp(g)
+		o := d.answerOp(g)
 		o.anywhere = true
 		p.enqueue(nil, o)
 	})
 }
 
 // answerOp answers them from the loop.
-func (p *Partition) answerOp(g *getQueue) op {
+func (d *directGets) answerOp(g *getQueue) op {
 	return op{
 		run: func() {
 			for i := range g.list {
-				p.answerGet(g, &g.list[i])
+				d.answerGet(g, &g.list[i])
 			}
-			p.directBytes.Add(-g.size())
+			d.waitingBytes.Add(-g.size())
 			g.free()
 		},
 		refuse: func(err *jsapi.Error) {
-			if err == jsapi.ErrClusterNotAvail && p.ended == nil { // another server leads now
-				p.answerLatest(g)
+			if err == jsapi.ErrClusterNotAvail && d.p.ended == nil { // another server leads now
+				d.answerLatest(g)
 			} else {
-				p.forwardGets(g)
+				d.forwardGets(g)
 			}
 		},
 	}
 }
 
-func (p *Partition) answerGet(g *getQueue, one *get) {
+func (d *directGets) answerGet(g *getQueue, one *get) {
+	p := d.p
 	reply, header, body := g.at(one.reply), g.at(one.header), g.at(one.body)
 	if !jsapi.ServesLevel(wire.Field(header, jsapi.HdrRequiredAPILevel)) {
-		p.answerStatus(reply, jsapi.StatusRequiredLevel)
+		p.out.answerStatus(reply, jsapi.StatusRequiredLevel)
 		return
 	}
 	if _, subj, ok := jsapi.ParseDirectLast(g.at(one.subject)); ok && len(body) == 0 {
 		m, ok, err := p.replica.Store.Load(p.replica.Store.LastOf(subj))
-		p.answerWith(reply, &m, ok, err, false)
+		p.reader.answerWith(reply, &m, ok, err, false)
 		return
 	}
 	to, ok := jsapi.ParseAddress(string(g.at(one.subject)))
@@ -218,21 +222,22 @@ func (p *Partition) answerGet(g *getQueue, one *get) {
 	}
 	q, status := jsapi.ParseDirectGet(&to, body)
 	if status != "" {
-		p.answerStatus(reply, status)
+		p.out.answerStatus(reply, status)
 		return
 	}
-	p.direct(reply, &q)
+	p.reader.direct(reply, &q)
 }
 
 // forwardGets passes direct gets to another server that has the stream, because this one is too far behind, or has damaged
 // files. Without a leader, no server can answer. It runs in the loop.
-func (p *Partition) forwardGets(g *getQueue) {
+func (d *directGets) forwardGets(g *getQueue) {
+	p := d.p
 	defer g.free()
-	p.directBytes.Add(-g.size())
+	d.waitingBytes.Add(-g.size())
 	log := p.log.Load()
 	leaderless := p.ended == nil && (log == nil || log.Leader() == 0)
 	if !leaderless {
-		p.directGets.set(p, false)
+		d.set(false)
 	}
 	for i := range g.list {
 		one := &g.list[i]
@@ -253,5 +258,5 @@ func (d *mirrorSink) Deliver(run []wire.Msg, sub *sublist.Sub, b *sublist.Batch)
 	if !config.MirrorDirect || config.Mirror == nil || t.partition([]byte(config.Mirror.Name)) != nil || g != nil && g.Lookup(t.account.Name, config.Mirror.Name) != nil {
 		return 0
 	}
-	return (*directSink)(p).Deliver(run, sub, b)
+	return p.directGets.Deliver(run, sub, b)
 }

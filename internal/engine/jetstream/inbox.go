@@ -105,6 +105,11 @@ type commit struct {
 
 // inbox holds the work that other goroutines pass to the loop of a stream.
 type inbox struct {
+	p *Partition
+
+	drained sync.Cond // wakes publishers that were held back
+	woken   sync.Cond // wakes the waiting loop
+
 	mu           sync.Mutex
 	active       bool // the loop is running, or another goroutine is doing its work
 	called       bool // there has been work for the loop since another goroutine began to do its work
@@ -113,11 +118,10 @@ type inbox struct {
 	flushPending bool // a publisher has promised to flush
 	closed       bool
 
-	batch  *batch // nil if no messages are waiting
-	held   int64  // bytes of messages that were accepted but not applied yet
-	inputs []consumerInput
-	text   []byte // of the letters and notes
-	batching
+	batch           *batch // nil if no messages are waiting
+	held            int64  // bytes of messages that were accepted but not applied yet
+	inputs          []consumerInput
+	text            []byte         // of the letters and notes
 	copies          sourcing.Queue // messages of other streams
 	ops             []op
 	commits         []commit
@@ -193,8 +197,9 @@ func (in *inbox) currentBatch() *batch {
 }
 
 // Deliver implements sublist.Sink for messages that the stream stores.
-func (p *Partition) Deliver(run []wire.Msg, sub *sublist.Sub, b *sublist.Batch) int {
-	in, o, domain := &p.inbox, &p.engine.o, jsapi.DomainLen(sub.Subject())
+func (in *inbox) Deliver(run []wire.Msg, sub *sublist.Sub, b *sublist.Batch) int {
+	p := in.p
+	o, domain := &p.engine.o, jsapi.DomainLen(sub.Subject())
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	if in.closed {
@@ -211,10 +216,10 @@ func (p *Partition) Deliver(run []wire.Msg, sub *sublist.Sub, b *sublist.Batch) 
 		}
 		subject := m.Subject[domain:]
 		if jsapi.IsFast(m.Reply) {
-			p.fastMessage(&fast, w, subject, m)
+			p.batching.fastMessage(&fast, w, subject, m)
 			continue
 		}
-		if m.Header > 0 && p.addAtomic(w, subject, m) {
+		if m.Header > 0 && p.batching.addAtomic(w, subject, m) {
 			continue
 		}
 		before := len(w.command)
@@ -226,10 +231,10 @@ func (p *Partition) Deliver(run []wire.Msg, sub *sublist.Sub, b *sublist.Batch) 
 		w.n++
 	}
 	if in.held > o.BufferedBytes/2 {
-		b.Behind(p, in.held)
+		b.Behind(in, in.held)
 	}
 	in.writers.note(b.Origin)
-	in.requestFlush(p, b)
+	in.requestFlush(b)
 	return len(run)
 }
 
@@ -258,31 +263,31 @@ func stored(header []byte) []byte {
 }
 
 // Keeps implements broker.Keeper.
-func (p *Partition) Keeps(subj string) (stream, as string) {
-	if t := p.assignment.Load().Config.SubjectTransform; t != nil {
+func (in *inbox) Keeps(subj string) (stream, as string) {
+	if t := in.p.assignment.Load().Config.SubjectTransform; t != nil {
 		if to, err := mapping.NewTransform(t.Source, t.Destination); err == nil {
 			if as, ok := to.Apply(nil, []byte(subj), 0); ok {
-				return p.name, string(as)
+				return in.p.name, string(as)
 			}
 		}
 	}
-	return p.name, subj
+	return in.p.name, subj
 }
 
 // requestFlush makes the publisher of b wake the loop once it has delivered everything.
-func (in *inbox) requestFlush(p *Partition, b *sublist.Batch) {
+func (in *inbox) requestFlush(b *sublist.Batch) {
 	in.called = true
 	if !in.active && !in.flushPending {
 		in.flushPending = true
-		b.Touched = append(b.Touched, p)
+		b.Touched = append(b.Touched, in)
 	}
 }
 
 // Flush implements sublist.Flusher.
-func (p *Partition) Flush() {
-	p.inbox.mu.Lock()
-	p.inbox.flushPending = false
-	p.wake()
+func (in *inbox) Flush() {
+	in.mu.Lock()
+	in.flushPending = false
+	in.wake()
 }
 
 // How long a publisher that is faster than the disk is held back.
@@ -292,99 +297,94 @@ const (
 )
 
 // HoldBack implements sublist.Slow.
-func (p *Partition) HoldBack(ctx context.Context, by int64, brief bool) (late bool) {
+func (in *inbox) HoldBack(ctx context.Context, by int64, brief bool) (late bool) {
 	most := holdBack
 	if brief {
 		most = holdBackBrief
 	}
 	ctx, cancel := context.WithTimeout(ctx, most)
 	defer cancel()
-	in := &p.inbox
 	stop := context.AfterFunc(ctx, func() {
 		in.mu.Lock()
 		defer in.mu.Unlock()
-		p.drained.Broadcast()
+		in.drained.Broadcast()
 	})
 	defer stop()
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	for in.held > by/2 && ctx.Err() == nil && !in.closed {
-		p.drained.Wait()
+		in.drained.Wait()
 	}
-	return in.held > p.engine.o.BufferedBytes/4*3
+	return in.held > in.p.engine.o.BufferedBytes/4*3
 }
 
 // stopWaiting stops the loop from waiting for the log, which has been closed: without a majority, it would never report what
 // happened to a message.
-func (p *Partition) stopWaiting() {
-	in := &p.inbox
+func (in *inbox) stopWaiting() {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	if in.ending = true; in.waiting {
 		in.waiting, in.active = false, true
-		p.woken.Signal()
+		in.woken.Signal()
 	}
 }
 
 // wake starts the loop unless it is running. The caller holds the inbox's lock, which wake releases.
-func (p *Partition) wake() {
-	in := &p.inbox
+func (in *inbox) wake() {
 	start := !in.active
 	if start && in.waiting {
 		start, in.waiting = false, false
-		p.woken.Signal()
+		in.woken.Signal()
 	}
 	in.active, in.called = true, true
 	in.mu.Unlock()
-	if start && !p.engine.tasks.Go("stream", p.run) {
+	if start && !in.p.engine.tasks.Go("stream", in.p.loop.run) {
 		in.mu.Lock()
 		in.active, in.closed = false, true
-		p.drained.Broadcast()
+		in.drained.Broadcast()
 		in.mu.Unlock()
 	}
 }
 
 // borrowLoop lets a client's goroutine do a short piece of the loop's work, until returnLoop. It returns false if there is
 // other work for the loop, or if something that the client has published is not applied yet.
-func (p *Partition) borrowLoop(who sublist.Sink) bool {
-	in := &p.inbox
+func (in *inbox) borrowLoop(who sublist.Sink) bool {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	if in.active || in.closed || in.writers.of(who) > p.appliedBatch || p.replica.State() == replica.Idle || p.declines() {
+	if in.active || in.closed || in.writers.of(who) > in.p.loop.appliedBatch || in.p.replica.State() == replica.Idle || in.p.declines() {
 		return false
 	}
 	in.active, in.called = true, false
 	return true
 }
 
-func (p *Partition) returnLoop() {
-	in := &p.inbox
+func (in *inbox) returnLoop() {
 	in.mu.Lock()
 	if in.active = false; in.called {
-		p.wake()
+		in.wake()
 		return
 	}
 	if in.closed {
-		p.drained.Broadcast()
+		in.drained.Broadcast()
 	}
 	in.mu.Unlock()
 }
 
 // seal waits until no goroutine is standing in for the loop, and prevents it from now on. The loop has ended
 // permanently.
-func (p *Partition) seal() {
-	p.inbox.mu.Lock()
-	defer p.inbox.mu.Unlock()
-	for p.inbox.closed = true; p.inbox.active; {
-		p.drained.Wait()
+func (in *inbox) seal() {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	for in.closed = true; in.active; {
+		in.drained.Wait()
 	}
 }
 
 // Leads implements replica.Owner.
-func (p *Partition) Leads(term uint64) {
-	p.inbox.mu.Lock()
-	p.inbox.term = &term
-	p.wake()
+func (in *inbox) Leads(term uint64) {
+	in.mu.Lock()
+	in.term = &term
+	in.wake()
 }
 
 // takeTerm returns the new term to a stream that is being opened. That alone does not start the loop, unless it first
@@ -401,31 +401,31 @@ func (in *inbox) takeTerm() *uint64 {
 }
 
 // Committed implements replica.Owner.
-func (p *Partition) Committed(at journal.Position, body []byte) {
-	p.inbox.mu.Lock()
-	p.inbox.commits = append(p.inbox.commits, commit{at: at, body: body})
-	p.wake()
+func (in *inbox) Committed(at journal.Position, body []byte) {
+	in.mu.Lock()
+	in.commits = append(in.commits, commit{at: at, body: body})
+	in.wake()
 }
 
 // Members implements replica.Owner.
-func (p *Partition) Members(at journal.Position, m consensus.Members) {
-	p.inbox.mu.Lock()
-	p.inbox.commits = append(p.inbox.commits, commit{at: at, members: &m})
-	p.wake()
+func (in *inbox) Members(at journal.Position, m consensus.Members) {
+	in.mu.Lock()
+	in.commits = append(in.commits, commit{at: at, members: &m})
+	in.wake()
 }
 
 // Failed implements replica.Owner.
-func (p *Partition) Failed(err error) {
-	p.inbox.mu.Lock()
-	p.inbox.failed = err
-	p.wake()
+func (in *inbox) Failed(err error) {
+	in.mu.Lock()
+	in.failed = err
+	in.wake()
 }
 
-// wakeByTimer is called at the time at which the stream wanted to be woken.
-func (p *Partition) wakeByTimer() {
+// Wake is called at the time at which the stream wanted to be woken.
+func (p *Partition) Wake() {
 	p.inbox.mu.Lock()
 	p.inbox.timerFired = true
-	p.wake()
+	p.inbox.wake()
 }
 
 // enqueue makes the loop execute o, after everything that the same client has published before.
@@ -436,7 +436,7 @@ func (p *Partition) enqueue(who sublist.Sink, o op) {
 		o.after = in.writers.of(who)
 	}
 	in.ops = append(in.ops, o)
-	p.wake()
+	p.inbox.wake()
 }
 
 // ask makes the loop call run, or refuse if that is not possible, and returns when that is done.
@@ -460,15 +460,14 @@ func (p *Partition) isIdle() bool {
 }
 
 // noteInterest makes the loop check whether a client subscribes to a consumer.
-func (p *Partition) noteInterest(c *Consumer) {
-	p.inbox.mu.Lock()
-	p.inbox.interestChanged = append(p.inbox.interestChanged, c)
-	p.wake()
+func (in *inbox) noteInterest(c *Consumer) {
+	in.mu.Lock()
+	in.interestChanged = append(in.interestChanged, c)
+	in.wake()
 }
 
 // setKnown makes the stream accept letters to a consumer, or refuse them.
-func (p *Partition) setKnown(c *Consumer, there bool) {
-	in := &p.inbox
+func (in *inbox) setKnown(c *Consumer, there bool) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	if in.known == nil {
@@ -482,8 +481,7 @@ func (p *Partition) setKnown(c *Consumer, there bool) {
 }
 
 // addInput adds a letter to a consumer to the stream's inbox.
-func (p *Partition) addInput(kind inputKind, of jsapi.Delivery, consumer []byte, m *wire.Msg, b *sublist.Batch) bool {
-	in := &p.inbox
+func (in *inbox) addInput(kind inputKind, of jsapi.Delivery, consumer []byte, m *wire.Msg, b *sublist.Batch) bool {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	c := in.known[string(consumer)]
@@ -493,6 +491,6 @@ func (p *Partition) addInput(kind inputKind, of jsapi.Delivery, consumer []byte,
 	in.inputs = append(in.inputs, consumerInput{
 		kind: kind, of: of, consumer: c, subject: in.put(m.Subject), reply: in.put(m.Reply), header: in.put(m.Body[:m.Header]), body: in.put(m.Body[m.Header:]),
 	})
-	in.requestFlush(p, b)
+	in.requestFlush(b)
 	return true
 }

@@ -18,7 +18,7 @@ import (
 // the clients that wait for them, and the deliveries of its consumers. It belongs to the stream's loop. When it ends,
 // nothing of it remains.
 type leader struct {
-	stream    *Partition
+	p    *Partition
 	replica   *replica.Replica
 	term      uint64
 	proposals []proposal
@@ -74,9 +74,9 @@ type proposal struct {
 
 // becomeLeader begins to lead the stream. The replica has applied everything that was committed before.
 func (p *Partition) becomeLeader(term uint64) {
-	l := &leader{stream: p, replica: p.replica, term: term}
+	l := &leader{p: p, replica: p.replica, term: term}
 	p.leader = l
-	p.dropBatches()
+	p.batching.drop()
 	now, passing := p.now(), l.endTransient()
 	for _, c := range p.replica.Consumers.ByName {
 		if !passing[c] {
@@ -91,7 +91,7 @@ func (p *Partition) becomeLeader(term uint64) {
 // subscribeAPI subscribes to the messages of clients to consumers, in a cluster. Only the leader does that, so other servers
 // do not receive them.
 func (l *leader) subscribeAPI() {
-	t, name := l.stream.tenant, l.stream.name
+	t, name := l.p.tenant, l.p.name
 	if t.engine.cluster == nil {
 		return
 	}
@@ -107,9 +107,9 @@ func (l *leader) subscribeAPI() {
 		subscribe((*flowSink)(t), jsapi.Scoped("$JS.FC."+name+".>", scope))
 	}
 	subscribe((*apiSink)(t), "$JS.API.CONSUMER.MSG.NEXT."+name+".*")
-	if m := l.stream.assignment.Load().Config.Mirror; m != nil {
-		subscribe((*mirrorSink)(l.stream), "$JS.API.DIRECT.GET."+m.Name)
-		subscribe((*mirrorSink)(l.stream), "$JS.API.DIRECT.GET."+m.Name+".>")
+	if m := l.p.assignment.Load().Config.Mirror; m != nil {
+		subscribe((*mirrorSink)(l.p), "$JS.API.DIRECT.GET."+m.Name)
+		subscribe((*mirrorSink)(l.p), "$JS.API.DIRECT.GET."+m.Name+".>")
 	}
 	t.account.Tell(false)
 }
@@ -120,10 +120,10 @@ func (l *leader) unsubscribeAPI() {
 		return
 	}
 	for _, sub := range l.subs {
-		l.stream.tenant.account.Unsubscribe(sub)
+		l.p.tenant.account.Unsubscribe(sub)
 	}
 	l.subs = nil
-	l.stream.tenant.account.Tell(false)
+	l.p.tenant.account.Tell(false)
 }
 
 // stepDown ends the leader: another server now leads, or none. Clients that are waiting for messages receive reason, and
@@ -146,7 +146,7 @@ func (p *Partition) stepDown(reason string, why *jsapi.Error) {
 	l.endSources()
 	l.orphans.stop()
 	p.leader = nil
-	p.dropBatches()
+	p.batching.drop()
 	if l.stopping != nil {
 		l.stopping()
 	}
@@ -159,9 +159,9 @@ func (l *leader) refuseProposals(why *jsapi.Error) {
 	for _, pr := range flights {
 		switch {
 		case pr.batch != nil:
-			l.stream.releaseBatch(pr.batch, pr.number)
-			if !l.stream.Replicated() { // otherwise the next leader may commit it, and the publisher tries again
-				l.stream.refuseAll(pr.batch, why)
+			l.p.loop.releaseBatch(pr.batch, pr.number)
+			if !l.p.Replicated() { // otherwise the next leader may commit it, and the publisher tries again
+				l.p.out.refuseAll(pr.batch, why)
 			}
 		case pr.then != nil:
 			pr.then(stream.Result{Err: why})
@@ -172,7 +172,7 @@ func (l *leader) refuseProposals(why *jsapi.Error) {
 // stop accepts nothing new, and calls then once the log has decided about everything that was proposed, so that the
 // waiting clients get a final answer.
 func (l *leader) stop(then func()) {
-	l.reportNow(l.stream.now())
+	l.reportNow(l.p.now())
 	l.stopping = then
 	l.stopIfSettled()
 }
@@ -184,7 +184,7 @@ func (l *leader) handOver(transfer func()) {
 	if l.stopping != nil || l.leaving {
 		return
 	}
-	p := l.stream
+	p := l.p
 	p.subscribe(nil)
 	l.leaving = true
 	l.stop(func() {
@@ -197,7 +197,7 @@ func (l *leader) handOver(transfer func()) {
 			case <-wait.C:
 				p.Do(func() {
 					if l.leaving = false; p.leader == l {
-						p.applySettings()
+						p.settings.apply()
 						l.wakeConsumers()
 					}
 				})
@@ -208,7 +208,7 @@ func (l *leader) handOver(transfer func()) {
 
 func (l *leader) stopIfSettled() {
 	if then := l.stopping; then != nil && len(l.proposals) == 0 {
-		l.stream.pub.FlushAll()
+		l.p.out.pub.FlushAll()
 		l.stopping = nil
 		then()
 	}
@@ -221,5 +221,5 @@ func (l *leader) shutdown() {
 		c.dispatch.End(consumer.ServerShutdown, (*outlet)(c))
 		l.markChanged(c)
 	}
-	l.reportNow(l.stream.now())
+	l.reportNow(l.p.now())
 }

@@ -82,17 +82,17 @@ func TestLeaderEnds(t *testing.T) {
 	expect(ask("$JS.API.STREAM.INFO.S", ""), `"last_seq":1`) // the loop has received the previous request
 
 	p := w.stream("S")
-	p.Leads(0)
+	p.inbox.Leads(0)
 	expect(waits, "409 Leadership Change")
 	expect(ask("$JS.API.STREAM.INFO.S", ""), `"err_code":10008`)
-	p.Leads(2)
+	p.inbox.Leads(2)
 	expect(ask("s", "two"), `"seq":2`)
 	expect(ask("$JS.API.CONSUMER.MSG.NEXT.S.c", ""), "two")
 
 	expect(ask("$JS.API.STREAM.CREATE.M", `{"name":"M","mirror":{"name":"S"}}`), `"did_create":true`)
 	m := w.stream("M")
-	m.Leads(0)
-	m.Leads(2)
+	m.inbox.Leads(0)
+	m.inbox.Leads(2)
 	expect(ask("s", "three"), `"seq":3`)
 	for end := time.Now().Add(10 * time.Second); !strings.Contains(<-ask("$JS.API.STREAM.INFO.M", ""), `"last_seq":3`); {
 		if time.Now().After(end) {
@@ -150,7 +150,7 @@ func TestLeaderEndsAfterACommit(t *testing.T) {
 		if err := p.leader.propose(stream.Begin(nil, stream.KindNow, p.now()), then); err != nil {
 			t.Error(err)
 		}
-		p.Leads(0)
+		p.inbox.Leads(0)
 	}, func(err *jsapi.Error) { t.Error(err) })
 	w.expect(answer, "error: <nil>")
 }
@@ -164,7 +164,7 @@ func TestAppliedCommandsAreForgotten(t *testing.T) {
 		w.expect(w.ask("s", "one"), `"seq"`)
 	}
 	p.ask(func() {
-		for _, c := range p.work.commits[:cap(p.work.commits)] {
+		for _, c := range p.loop.work.commits[:cap(p.loop.work.commits)] {
 			if c.body != nil {
 				t.Errorf("the loop still has command %d", c.at.Index)
 			}

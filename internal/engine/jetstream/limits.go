@@ -115,7 +115,7 @@ func (e *Engine) reclaim() {
 	e.mu.RLock()
 	defer e.mu.RUnlock()
 	for _, p := range e.byID {
-		if p.idleDetail.Load() == nil { // idle streams have already written theirs
+		if p.checkpointer.idleDetail.Load() == nil { // idle streams have already written theirs
 			p.enqueue(nil, op{run: p.replica.Checkpoint, refuse: func(*jsapi.Error) {}, passive: true, anywhere: true})
 		}
 	}

@@ -15,10 +15,20 @@ import (
 	"dunlin/internal/proto/jsapi"
 )
 
+// loop does a partition's work, on a goroutine that exists only while there is some.
+type loop struct {
+	p            *Partition
+	work         work
+	ops          []op
+	appliedBatch uint64 // the number of the last batch that was applied, as were all before it
+	lastBatch    uint64 // the number of the last batch that was applied or refused
+	planned      int64  // when the scheduler will wake the partition
+}
+
 // run is the loop. It ends when there is nothing left to do.
-func (p *Partition) run(context.Context) {
+func (lp *loop) run(context.Context) {
 	runtime.Gosched() // so that others whose messages have already arrived share the first command, and its sync
-	for p.step() {
+	for lp.step() {
 	}
 }
 
@@ -40,17 +50,17 @@ type work struct {
 
 // awaitWork empties the inbox, and waits while the only thing left is messages in the log. It returns false if there is
 // nothing to do: then the loop ends.
-func (p *Partition) awaitWork() bool {
-	in := &p.inbox
+func (lp *loop) awaitWork() bool {
+	in := &lp.p.inbox
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	for !p.collect() {
-		if in.ending || p.batchesInLog() == 0 {
+	for !lp.collect() {
+		if in.ending || lp.batchesInLog() == 0 {
 			return false
 		}
 		// The log will answer soon. A new goroutine would first have to grow its stack.
 		for in.waiting = true; in.waiting; {
-			p.woken.Wait()
+			lp.p.inbox.woken.Wait()
 		}
 		in.mu.Unlock()
 		runtime.Gosched() // as at the beginning
@@ -59,83 +69,86 @@ func (p *Partition) awaitWork() bool {
 	return true
 }
 
-func (p *Partition) batchesInLog() int {
-	if p.leader == nil {
+func (lp *loop) batchesInLog() int {
+	if lp.p.leader == nil {
 		return 0
 	}
-	return p.leader.batches
+	return lp.p.leader.batches
 }
 
 // collect is take without waiting.
-func (p *Partition) collect() bool {
-	in, w := &p.inbox, &p.work
+func (lp *loop) collect() bool {
+	p := lp.p
+	in, w := &p.inbox, &lp.work
 	w.commits, in.commits = in.commits, w.commits[:0]
 	w.inputs, in.inputs = in.inputs, w.inputs[:0]
 	w.text, in.text = in.text, w.text[:0]
-	w.notes, in.notes, w.batchDeadline = in.notes, w.notes[:0], in.due
+	w.notes, p.batching.notes, w.batchDeadline = p.batching.notes, w.notes[:0], p.batching.due
 	w.copies.Reset()
 	w.copies, in.copies = in.copies, w.copies
 	w.interestChanged, in.interestChanged = in.interestChanged, w.interestChanged[:0]
 	w.failed, w.timerFired, w.term, in.failed, in.timerFired, in.term = in.failed, in.timerFired, in.term, nil, false, nil
-	p.ops = append(p.ops, in.ops...)
+	lp.ops = append(lp.ops, in.ops...)
 	clear(in.ops)
 	in.ops = in.ops[:0]
-	if w.batch = nil; p.batchesInLog() < batchesMax {
+	if w.batch = nil; lp.batchesInLog() < batchesMax {
 		w.batch, w.number, in.batch = in.batch, in.writers.batch, nil
 	}
 	in.active = w.batch != nil || len(w.commits)+len(w.inputs)+len(w.notes)+w.copies.Len()+len(w.interestChanged) > 0 ||
-		w.failed != nil || w.timerFired || w.term != nil || p.canOperate() || p.leader != nil && (len(p.leader.ready) > 0 || p.ended != nil)
+		w.failed != nil || w.timerFired || w.term != nil || lp.canOperate() || p.leader != nil && (len(p.leader.ready) > 0 || p.ended != nil)
 	return in.active
 }
 
 // step takes everything that is waiting, and does it.
-func (p *Partition) step() bool {
-	if !p.awaitWork() {
+func (lp *loop) step() bool {
+	p := lp.p
+	if !lp.awaitWork() {
 		return false
 	}
 	now := p.now()
-	if p.pub == nil { // it was idle
-		p.pub = broker.New(p.tenant.account, rand.Uint64())
+	if p.out.pub == nil { // it was idle
+		p.out.pub = broker.New(p.tenant.account, rand.Uint64())
 	}
-	p.pub.Now = time.Now().UnixNano()
-	p.prepare(now)
+	p.out.pub.Now = time.Now().UnixNano()
+	lp.prepare(now)
 	if p.declines() {
-		p.decline()
-	} else if p.handle(now); !p.declines() {
-		p.deliverAll(now)
+		lp.decline()
+	} else if lp.handle(now); !p.declines() {
+		lp.deliverAll(now)
 	}
 	if p.ended != nil {
 		p.stepDown(consumer.LeadershipChange, p.ended)
 	}
-	p.pub.FlushAll()
-	p.pub.Slow, p.pub.SlowBy = nil, 0 // consumers have their own flow control
+	p.out.pub.FlushAll()
+	p.out.pub.Slow, p.out.pub.SlowBy = nil, 0 // consumers have their own flow control
 	if p.ended == nil {
-		p.handleDamage(now)
-		p.save(now)
-		p.schedule()
+		p.snapshots.handleDamage(now)
+		p.checkpointer.save(now)
+		lp.schedule()
 	}
 	return true
 }
 
 // prepare opens the files of a stream that was idle, and makes it lead or follow.
-func (p *Partition) prepare(now int64) {
-	w := &p.work
+func (lp *loop) prepare(now int64) {
+	p := lp.p
+	w := &lp.work
 	if w.timerFired {
-		p.planned = 0
+		lp.planned = 0
 	}
 	if p.ended == nil && p.replica.State() == replica.Idle {
 		if err := p.replica.Wake(); err != nil {
 			p.replica.Fence(err)
 		}
 	}
-	if w.batch != nil || len(w.commits)+len(w.inputs)+w.copies.Len() > 0 || slices.ContainsFunc(p.ops, op.isWork) {
-		p.lastWork = now
+	if w.batch != nil || len(w.commits)+len(w.inputs)+w.copies.Len() > 0 || slices.ContainsFunc(lp.ops, op.isWork) {
+		p.checkpointer.lastWork = now
 	}
-	if w.term != nil && p.applyCommits() { // the log committed them earlier
+	if w.term != nil && lp.applyCommits() { // the log committed them earlier
 		w.commits = w.commits[:0]
 		p.setTerm(*w.term)
 		if p.leader != nil {
-			p.leader.startSources(p.settings())
+			p.leader.startSources(p.settings.latest())
 			p.leader.notifyOrphans()
 		}
 	}
@@ -143,15 +156,15 @@ func (p *Partition) prepare(now int64) {
 
 // handle does the work from the inbox. It first gives the log its next command, so that the log has something to write
 // while the last one is being applied.
-func (p *Partition) handle(now int64) {
-	l, w := p.leader, &p.work
+func (lp *loop) handle(now int64) {
+	l, w := lp.p.leader, &lp.work
 	if len(w.notes) > 0 || w.batchDeadline != 0 {
-		p.answerBatches(now)
+		lp.p.batching.answer(now)
 	}
 	if w.batch != nil {
 		l.proposeBatch(now, w.batch, w.number)
 	}
-	if !p.applyCommits() {
+	if !lp.applyCommits() {
 		return
 	}
 	for i := range w.inputs {
@@ -166,17 +179,17 @@ func (p *Partition) handle(now int64) {
 			c.bind(now)
 		}
 	}
-	for p.canOperate() && !p.declines() {
-		p.nextOp().run()
+	for lp.canOperate() && !lp.p.declines() {
+		lp.nextOp().run()
 	}
 }
 
 // deliverAll makes the leader do everything that is due.
-func (p *Partition) deliverAll(now int64) {
-	l := p.leader
+func (lp *loop) deliverAll(now int64) {
+	l := lp.p.leader
 	l.tick(now)
-	if len(p.work.commits) > 0 {
-		p.pub.FlushAll() // publishers do not have to wait until every consumer has its messages
+	if len(lp.work.commits) > 0 {
+		lp.p.out.pub.FlushAll() // publishers do not have to wait until every consumer has its messages
 	}
 	l.deliver(now)
 	l.deleteInactive()
@@ -184,11 +197,12 @@ func (p *Partition) deliverAll(now int64) {
 }
 
 // applyCommits applies what the log has committed. It returns false if the stream has ended.
-func (p *Partition) applyCommits() bool {
-	w := &p.work
+func (lp *loop) applyCommits() bool {
+	p := lp.p
+	w := &lp.work
 	for i := range w.commits {
 		if p.ended == nil {
-			p.committed(&w.commits[i])
+			lp.committed(&w.commits[i])
 		}
 	}
 	clear(w.commits) // otherwise they would stay in memory until there are others
@@ -200,14 +214,14 @@ func (p *Partition) applyCommits() bool {
 }
 
 // canOperate reports whether the next API call can be executed.
-func (p *Partition) canOperate() bool {
-	return len(p.ops) > 0 && (p.ops[0].after <= p.appliedBatch || p.ended != nil)
+func (lp *loop) canOperate() bool {
+	return len(lp.ops) > 0 && (lp.ops[0].after <= lp.appliedBatch || lp.p.ended != nil)
 }
 
-func (p *Partition) nextOp() op {
-	o := p.ops[0]
-	p.ops[0] = op{}
-	p.ops = p.ops[1:]
+func (lp *loop) nextOp() op {
+	o := lp.ops[0]
+	lp.ops[0] = op{}
+	lp.ops = lp.ops[1:]
 	return o
 }
 
@@ -218,8 +232,9 @@ func (p *Partition) declines() bool {
 }
 
 // decline answers for a stream that accepts nothing new. Pending work still gets its answer.
-func (p *Partition) decline() {
-	p.applyCommits() // some calls are waiting for that
+func (lp *loop) decline() {
+	p := lp.p
+	lp.applyCommits() // some calls are waiting for that
 	why := p.ended
 	switch {
 	case why != nil:
@@ -228,15 +243,15 @@ func (p *Partition) decline() {
 	default:
 		why = jsapi.ErrNotEnabledForAccount
 	}
-	if b := p.work.batch; b != nil {
-		p.releaseBatch(b, p.work.number)
+	if b := lp.work.batch; b != nil {
+		lp.releaseBatch(b, lp.work.number)
 		if p.leader != nil || p.ended != nil { // otherwise the new leader may have the messages, too
-			p.refuseAll(b, why)
+			p.out.refuseAll(b, why)
 		}
 		b.free()
 	}
-	for p.canOperate() {
-		if o := p.nextOp(); o.anywhere && p.ended == nil {
+	for lp.canOperate() {
+		if o := lp.nextOp(); o.anywhere && p.ended == nil {
 			o.run()
 		} else {
 			o.refuse(why)
@@ -251,33 +266,35 @@ func (p *Partition) decline() {
 }
 
 // refuseAll tells the publishers of a batch that none of it was stored.
-func (p *Partition) refuseAll(b *batch, why *jsapi.Error) {
+func (out *outbox) refuseAll(b *batch, why *jsapi.Error) {
 	for i := range b.whole {
-		p.refuse(b.reply(b.whole[i].replyRef), why)
+		out.refuse(b.reply(b.whole[i].replyRef), why)
 	}
-	p.appliedFast(b, nil, why)
+	out.p.batching.appliedFast(b, nil, why)
 	for _, list := range [...][]replyRef{b.acks, b.refused} {
 		for _, w := range list {
-			p.refuse(b.reply(w), why)
+			out.refuse(b.reply(w), why)
 		}
 	}
 }
 
 // committed applies a command of the log. The leader answers the clients that are waiting for it.
-func (p *Partition) committed(c *commit) {
+func (lp *loop) committed(c *commit) {
+	p := lp.p
 	if c.members != nil {
 		p.replica.SetMembers(*c.members)
 	}
 	if p.leader != nil {
 		p.leader.committed(c)
 	} else {
-		_, _ = p.apply(c) // in case of an error, the stream has ended
-		p.answerAudit()
+		_, _ = lp.apply(c) // in case of an error, the stream has ended
+		p.auditor.answer()
 	}
 }
 
 // apply applies a committed command, and wakes the consumers that want the messages that it has stored.
-func (p *Partition) apply(c *commit) (*stream.Outcome, error) {
+func (lp *loop) apply(c *commit) (*stream.Outcome, error) {
+	p := lp.p
 	st := p.replica.Store
 	last, first, removals := st.Last(), st.First(), st.Removals()
 	out, err := p.replica.Apply(c.at, c.body)
@@ -295,46 +312,48 @@ func (p *Partition) apply(c *commit) (*stream.Outcome, error) {
 }
 
 // releaseBatch returns the space of a batch to publishers.
-func (p *Partition) releaseBatch(b *batch, number uint64) {
-	p.finishBatch(number)
+func (lp *loop) releaseBatch(b *batch, number uint64) {
+	p := lp.p
+	lp.finishBatch(number)
 	p.inbox.mu.Lock()
 	p.inbox.held -= int64(len(b.command) - commandHead)
 	p.inbox.mu.Unlock()
-	p.drained.Broadcast()
+	p.inbox.drained.Broadcast()
 }
 
 // finishBatch records that a batch is done. Earlier ones may still be pending.
-func (p *Partition) finishBatch(number uint64) {
-	p.lastBatch = max(p.lastBatch, number)
-	if p.batchesInLog() == 0 {
-		p.appliedBatch = p.lastBatch
+func (lp *loop) finishBatch(number uint64) {
+	lp.lastBatch = max(lp.lastBatch, number)
+	if lp.batchesInLog() == 0 {
+		lp.appliedBatch = lp.lastBatch
 	}
 }
 
 // schedule arranges for the stream to be woken when something is due next.
-func (p *Partition) schedule() {
+func (lp *loop) schedule() {
+	p := lp.p
 	next := int64(0)
 	sooner := func(at int64) {
 		if at != 0 && (next == 0 || at < next) {
 			next = at
 		}
 	}
-	sooner(p.idleAt())
+	sooner(p.checkpointer.idleAt())
 	if l := p.leader; l != nil && !p.declines() { // otherwise it does none of that
-		sooner(p.work.batchDeadline)
+		sooner(lp.work.batchDeadline)
 		sooner(l.timers.Next())
 		sooner(l.reportAt)
 		for _, from := range l.sources {
 			sooner(from.Due())
 		}
 		if p.replica.State() == replica.Idle {
-			sooner(p.idleUntil)
+			sooner(p.checkpointer.idleUntil)
 		} else if at, ok := p.replica.Machine.Due(); ok && !l.ticking {
 			sooner(max(at, l.tickAt))
 		}
 	}
-	if next != p.planned {
-		p.planned = next
+	if next != lp.planned {
+		lp.planned = next
 		p.engine.scheduler.Set(p, next)
 	}
 }

@@ -53,7 +53,7 @@ func (l *leader) runWaiting(name string) {
 			m.waiting = append(m.waiting, waiting[i:]...)
 			return
 		}
-		if why := cmp.Or(l.ended, l.stream.ended); why != nil {
+		if why := cmp.Or(l.ended, l.p.ended); why != nil {
 			o.refuse(why)
 		} else {
 			o.run()

@@ -39,7 +39,7 @@ type Group struct {
 	arrived       arrivedCalls // calls about the list of streams
 	version       atomic.Int64 // the roster's level, for goroutines that must not wait for mu
 	caughtUp      atomic.Bool  // see learned
-	advisedTerm   uint64       // the last term that adviseLeader has announced
+	advisedTerm   uint64       // the last term that streamLeader has announced
 
 	saving   sync.Mutex // held while the file is written
 	replaced bool       // guarded by saving: the server belongs to another group

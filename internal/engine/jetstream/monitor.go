@@ -173,7 +173,7 @@ func (t *tenant) detail(q *sysapi.JszQuery, most int) *sysapi.JszAccount {
 			continue
 		}
 		d := part(p.Detail(), q)
-		d.Refused = p.refused.Load()
+		d.Refused = p.out.refused.Load()
 		if c := p.ClusterInfo(); c != nil { // it can change while the stream is idle
 			d.Cluster = c
 		}
@@ -190,7 +190,7 @@ func (t *tenant) detail(q *sysapi.JszQuery, most int) *sysapi.JszAccount {
 
 // Detail returns the state of a stream. It does not wake an idle one.
 func (p *Partition) Detail() *sysapi.JszStream {
-	if d := p.idleDetail.Load(); d != nil {
+	if d := p.checkpointer.idleDetail.Load(); d != nil {
 		return d
 	}
 	answer := make(chan *sysapi.JszStream, 1)

@@ -32,7 +32,7 @@ func (l *leader) kindFor(c *jsapi.ConsumerConfig) journal.Kind {
 // command of the term. Otherwise, the next replay would restore them, and messages that this server never stored would
 // be kept for them.
 func (l *leader) endTransient() map[*replica.Consumer]bool {
-	command, kind := replica.ConsumerCommand(l.stream.now()), journal.Passing
+	command, kind := replica.ConsumerCommand(l.p.now()), journal.Passing
 	ended := map[*replica.Consumer]bool{}
 	for _, c := range l.replica.Consumers.ByName {
 		if !isTransient(c.Saved.Config) {
@@ -64,8 +64,8 @@ func (l *leader) awaitOrphans() {
 		l.orphans = orphans{}
 	}
 	for _, to := range l.orphanSubjects {
-		l.orphans[to] = l.stream.tenant.account.Watch(to, func() {
-			l.stream.enqueue(nil, op{run: func() { l.notifyMissed(to) }, refuse: func(*jsapi.Error) {}})
+		l.orphans[to] = l.p.tenant.account.Watch(to, func() {
+			l.p.enqueue(nil, op{run: func() { l.notifyMissed(to) }, refuse: func(*jsapi.Error) {}})
 		})
 	}
 	l.orphanSubjects = nil
@@ -81,9 +81,9 @@ func (l *leader) notifyOrphans() {
 }
 
 func (l *leader) notifyMissed(to string) {
-	if w := l.orphans[to]; w != nil && l.stream.tenant.hasReceiver(to, "") {
+	if w := l.orphans[to]; w != nil && l.p.tenant.hasReceiver(to, "") {
 		missed := consumer.Missed()
-		l.stream.status([]byte(to), &missed)
+		l.p.out.status([]byte(to), &missed)
 		w.Stop()
 		delete(l.orphans, to)
 	}

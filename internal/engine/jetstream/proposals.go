@@ -38,7 +38,7 @@ func (l *leader) tick(now int64) {
 // noSpace returns the reason why the server cannot store messages of the stream now, whether they are published or
 // copied from another stream; nil if it can.
 func (l *leader) noSpace() *jsapi.Error {
-	e := l.stream.engine
+	e := l.p.engine
 	if why := e.checkRoom(l.replica.Machine.Config().Storage); why != nil {
 		return why
 	}
@@ -54,7 +54,7 @@ func (l *leader) proposeBatch(now int64, b *batch, number uint64) {
 	if b.n > 0 {
 		why = l.noSpace()
 	}
-	if most, near := l.stream.allowance(); near && b.n > 0 && why == nil {
+	if most, near := l.p.allowance(); near && b.n > 0 && why == nil {
 		if l.batches == 0 && l.replica.Machine.Barred(command, most) {
 			why = jsapi.ErrAccountResourcesExceeded
 		} else {
@@ -63,27 +63,27 @@ func (l *leader) proposeBatch(now int64, b *batch, number uint64) {
 		}
 	}
 	if why != nil {
-		l.stream.releaseBatch(b, number)
-		l.stream.refuseAll(b, why)
+		l.p.loop.releaseBatch(b, number)
+		l.p.out.refuseAll(b, why)
 		b.free()
 		return
 	}
 	for _, w := range b.refused {
-		l.stream.refuse(b.reply(w), jsapi.ErrStreamTooManyRequests)
+		l.p.out.refuse(b.reply(w), jsapi.ErrStreamTooManyRequests)
 	}
 	b.refused = b.refused[:0]
 	if b.n == 0 {
-		l.stream.finishBatch(number)
+		l.p.loop.finishBatch(number)
 		b.free()
 		return
 	}
 	stream.SetTime(command, now)
 	at, err := l.replica.Log.Propose(command, journal.Publish)
 	if err != nil {
-		l.stream.engine.reclaim() // the log may be full of commands that a checkpoint already covers
-		l.stream.releaseBatch(b, number)
+		l.p.engine.reclaim() // the log may be full of commands that a checkpoint already covers
+		l.p.loop.releaseBatch(b, number)
 		if !errors.Is(err, consensus.ErrNotLeader) { // otherwise the publisher tries again, with the next leader
-			l.stream.refuseAll(b, l.stream.engine.refusal(err))
+			l.p.out.refuseAll(b, l.p.engine.refusal(err))
 		}
 		b.free()
 		return
@@ -116,21 +116,21 @@ func (l *leader) committed(c *commit) {
 	}
 	if pr.batch != nil {
 		l.batches--
-		l.stream.appliedBatch = pr.number
+		l.p.loop.appliedBatch = pr.number
 	}
-	out, err := l.stream.apply(c)
+	out, err := l.p.loop.apply(c)
 	switch {
 	case pr.batch != nil:
-		l.stream.releaseBatch(pr.batch, pr.number)
+		l.p.loop.releaseBatch(pr.batch, pr.number)
 		if err == nil {
 			l.acknowledge(pr.batch, out)
 		} else {
-			l.stream.refuseAll(pr.batch, l.stream.ended)
+			l.p.out.refuseAll(pr.batch, l.p.ended)
 		}
 	case pr.then != nil && err == nil:
 		pr.then(out.Results[0])
 	case pr.then != nil:
-		pr.then(stream.Result{Err: l.stream.ended})
+		pr.then(stream.Result{Err: l.p.ended})
 	case pr.copied != nil && err == nil:
 		pr.copied(out)
 	}
@@ -155,41 +155,41 @@ const acksBytes = 8 << 10
 // acknowledge answers the publishers of a batch that is durable and applied: with the sequence of their message, or
 // with the reason why it was refused. Acknowledgements for the same client are delivered in runs.
 func (l *leader) acknowledge(b *batch, out *stream.Outcome) {
-	l.stream.appliedFast(b, out, nil)
+	l.p.batching.appliedFast(b, out, nil)
 	if l.replica.Machine.Config().NoAck {
 		return
 	}
-	defer l.stream.pub.Settle() // they refer to subjects in b
+	defer l.p.out.pub.Settle() // they refer to subjects in b
 	if len(b.whole) > 0 {
-		l.stream.acknowledgeBatches(b, out)
+		l.p.batching.acknowledge(b, out)
 	}
 	for _, w := range b.acks {
 		r := &out.Results[w.n]
-		if len(l.stream.acks) > acksBytes {
-			l.stream.pub.Settle()
-			l.stream.acks = l.stream.acks[:0]
+		if len(l.p.out.acks) > acksBytes {
+			l.p.out.pub.Settle()
+			l.p.out.acks = l.p.out.acks[:0]
 		}
 		if r.Err != nil {
-			l.stream.refuse(b.reply(w), r.Err)
+			l.p.out.refuse(b.reply(w), r.Err)
 			continue
 		}
-		t := strconv.AppendUint(append(l.stream.scratch[:0], l.stream.prefix...), r.Seq, 10)
+		t := strconv.AppendUint(append(l.p.out.scratch[:0], l.p.out.prefix...), r.Seq, 10)
 		if r.Duplicate {
 			t = append(t, `,"duplicate": true`...)
 		}
 		if r.Value != "" {
 			t = append(append(append(t, `,"val":"`...), r.Value...), '"')
 		}
-		l.stream.scratch = append(t, '}')
+		l.p.out.scratch = append(t, '}')
 		var m wire.Msg
-		l.stream.acks = m.ComposeBehind(l.stream.acks, b.reply(w), nil, nil, l.stream.scratch)
-		l.stream.pub.Publish(&m, l.stream.pub.Lookup(m.Subject), true)
+		l.p.out.acks = m.ComposeBehind(l.p.out.acks, b.reply(w), nil, nil, l.p.out.scratch)
+		l.p.out.pub.Publish(&m, l.p.out.pub.Lookup(m.Subject), true)
 	}
 }
 
 // removeMsg removes one message. With erase, it calls done once the message has been overwritten on the disk.
 func (l *leader) removeMsg(seq uint64, erase bool, done func(*jsapi.Error)) {
-	r, now := l.replica, l.stream.now()
+	r, now := l.replica, l.p.now()
 	command, body := stream.Remove(now, seq), []byte(nil)
 	if erase && r.Durable() {
 		if m, ok, err := r.Store.Load(seq); ok && err == nil {
@@ -202,6 +202,6 @@ func (l *leader) removeMsg(seq uint64, erase bool, done func(*jsapi.Error)) {
 		}
 	})
 	if err != nil {
-		done(l.stream.engine.refusal(err))
+		done(l.p.engine.refusal(err))
 	}
 }

@@ -27,19 +27,19 @@ type purgeRun struct {
 func (l *leader) purge(p *purgeRun) error {
 	before, more := l.purgeStep(p)
 	if !more {
-		return l.propose(stream.Purge(l.stream.now(), p.Filter, p.Seq, p.Keep), func(r stream.Result) {
+		return l.propose(stream.Purge(l.p.now(), p.Filter, p.Seq, p.Keep), func(r stream.Result) {
 			r.Purged += p.purged
 			p.then(r)
 		})
 	}
-	return l.propose(stream.Purge(l.stream.now(), p.Filter, before, 0), func(r stream.Result) {
+	return l.propose(stream.Purge(l.p.now(), p.Filter, before, 0), func(r stream.Result) {
 		p.from, p.purged = before, p.purged+r.Purged
 		if r.Err == nil {
 			err := l.purge(p)
 			if err == nil {
 				return
 			}
-			r.Err = l.stream.engine.refusal(err)
+			r.Err = l.p.engine.refusal(err)
 		}
 		p.then(r)
 	})
@@ -47,7 +47,7 @@ func (l *leader) purge(p *purgeRun) error {
 
 // purgeStep is the sequence before which the next command should stop. more is false if one command can do the rest.
 func (l *leader) purgeStep(p *purgeRun) (before uint64, more bool) {
-	st, filters, step := l.replica.Store, []string{p.Filter}, l.replica.Machine.PurgeStep(l.stream.engine.removeMsgs())
+	st, filters, step := l.replica.Store, []string{p.Filter}, l.replica.Machine.PurgeStep(l.p.engine.removeMsgs())
 	if all := p.Filter == "" || p.Filter == ">"; all && p.Keep == 0 && (p.Seq == 0 || p.Seq > st.Last()) {
 		return 0, false // it removes whole files
 	}
@@ -71,8 +71,8 @@ func (l *leader) purgeStep(p *purgeRun) (before uint64, more bool) {
 // steps, and publishers are served in between.
 func (l *leader) configure(kind journal.Kind, wanted func() *Assignment, then func(stream.Result)) error {
 	a := wanted()
-	now, config := l.stream.now(), *a.Config
-	more := l.replica.Machine.SettingsStep(&config, now, l.stream.engine.removeMsgs())
+	now, config := l.p.now(), *a.Config
+	more := l.replica.Machine.SettingsStep(&config, now, l.p.engine.removeMsgs())
 	command, err := stream.RevisedSettings(now, &config, a.SettingsRevision())
 	if err != nil {
 		return err
@@ -83,7 +83,7 @@ func (l *leader) configure(kind journal.Kind, wanted func() *Assignment, then fu
 			if err == nil {
 				return
 			}
-			r.Err = l.stream.engine.refusal(err)
+			r.Err = l.p.engine.refusal(err)
 		}
 		then(r)
 	})

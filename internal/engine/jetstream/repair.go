@@ -20,7 +20,8 @@ const (
 
 // repair asks the others for a copy, until the damaged replica has one. The frame contains the stream's group and the
 // number of the replica, little endian.
-func (p *Partition) repair(ctx context.Context) {
+func (sn *snapshots) repair(ctx context.Context) {
+	p := sn.p
 	e := p.engine
 	e.log.Info(fmt.Sprintf("Stream %q of account %q is damaged here; asking the other servers for a copy", p.name, p.tenant.account.Name))
 	for wait := repairRetryMin; ; wait = min(2*wait, repairRetryMax) {
@@ -54,17 +55,18 @@ func (p *Partition) repair(ctx context.Context) {
 
 // handleDamage makes the others repair a replicated stream that cannot be read completely. If this server leads the
 // stream, another one has to take over first; if there is none, the readable part can still be used.
-func (p *Partition) handleDamage(now int64) {
+func (sn *snapshots) handleDamage(now int64) {
+	p := sn.p
 	damage := p.replica.Store.Damaged()
-	if damage == nil || !p.Replicated() || p.leader != nil && now < p.handOverAt {
+	if damage == nil || !p.Replicated() || p.leader != nil && now < sn.handOverAt {
 		return
 	}
 	if p.leader == nil {
-		p.handOverAt = 0
+		sn.handOverAt = 0
 		p.replica.Fence(damage)
 		return
 	}
-	p.handOverAt = now + int64(repairRetryMax)
+	sn.handOverAt = now + int64(repairRetryMax)
 	if l, ok := p.replica.Log.(*consensus.Log); ok {
 		p.engine.tasks.Go("hand over", func(context.Context) { l.HandOver() })
 	}
@@ -84,7 +86,7 @@ func (e *Engine) repairOther(body []byte) error {
 	}
 	p.Do(func() {
 		if l, ok := p.replica.Log.(*consensus.Log); ok && p.leader != nil {
-			p.Behind(l, to)
+			p.snapshots.Behind(l, to)
 		}
 	})
 	return nil

@@ -49,7 +49,7 @@ var (
 // restoreJob is a stream that a client is sending.
 type restoreJob struct {
 	tenant *tenant
-	entry  *Assignment
+	assignment  *Assignment
 	state  jsapi.StreamState // as the client reports it
 	by     *request
 	who    jsapi.EventClient
@@ -77,34 +77,34 @@ func (r *request) restoreStream() {
 		return
 	}
 	t, config := r.tenant, &q.Config
-	in := &restoreJob{
-		tenant: t, state: q.State, by: r, who: r.client(), begun: time.Now().UTC(), read: make(chan struct{}),
-		entry: &Assignment{ID: journal.ID(rand.Uint64()), Account: t.account.Name, Created: time.Now().UTC(), Config: config},
+	job := &restoreJob{
+		tenant: t, state: q.State, by: r, who: r.requesterInfo(), begun: time.Now().UTC(), read: make(chan struct{}),
+		assignment: &Assignment{ID: journal.ID(rand.Uint64()), Account: t.account.Name, Created: time.Now().UTC(), Config: config},
 	}
 	if config.Name != r.to.Stream {
 		r.fail(jsapi.ErrStreamMismatch)
 		return
 	}
 	if t.engine.group() != nil {
-		in.near = r.clusterOfClient(config)
+		job.near = r.clusterOfClient(config)
 	}
-	if err := in.check(); err != nil {
+	if err := job.check(); err != nil {
 		r.fail(err)
 		return
 	}
-	subj, err := in.begin()
+	subj, err := job.begin()
 	if err != nil {
 		r.fail(refusalOf(err, jsapi.ErrStreamRestore))
 		return
 	}
 	t.client.Publish(jsapi.SubjectRestoreCreate+config.Name, "", nil, marshal(&jsapi.RestoreCreate{
-		Event: newEvent(jsapi.TypeRestoreCreate), Stream: config.Name, Client: in.who, Domain: t.engine.o.Domain,
+		Event: newEvent(jsapi.TypeRestoreCreate), Stream: config.Name, Client: job.who, Domain: t.engine.o.Domain,
 	}))
 	r.answer(&jsapi.RestoreResponse{Response: r.head(nil), DeliverSubject: subj})
 }
 
-// client describes the requester, for events.
-func (r *request) client() jsapi.EventClient {
+// requesterInfo describes the requester, for events.
+func (r *request) requesterInfo() jsapi.EventClient {
 	if from, ok := r.who.(broker.Requestor); ok {
 		return json.RawMessage(from.RequestInfo(nil, broker.Full, ""))
 	}
@@ -112,8 +112,8 @@ func (r *request) client() jsapi.EventClient {
 }
 
 // check applies the checks for new streams.
-func (in *restoreJob) check() *jsapi.Error {
-	t, config := in.tenant, in.entry.Config
+func (job *restoreJob) check() *jsapi.Error {
+	t, config := job.tenant, job.assignment.Config
 	for _, c := range t.configs() {
 		if c.Name == config.Name {
 			return jsapi.ErrStreamNameExistRestoreFailed
@@ -125,16 +125,16 @@ func (in *restoreJob) check() *jsapi.Error {
 		return err
 	}
 	if t.engine.group() != nil {
-		return in.place()
+		return job.place()
 	}
 	return t.reserve(config, nil)
 }
 
 // place chooses the servers of a stream in a cluster as for a new one, and repeats its earlier choice. The stream
 // begins with one replica on this server; the others copy that one, and may replace it.
-func (in *restoreJob) place() *jsapi.Error {
-	e, next := in.tenant.engine, in.entry
-	replicas, err := e.placeNear(in.near, next.Config, next.Replicas, 0)
+func (job *restoreJob) place() *jsapi.Error {
+	e, next := job.tenant.engine, job.assignment
+	replicas, err := e.placeNear(job.near, next.Config, next.Replicas, 0)
 	if err != nil {
 		return err
 	}
@@ -151,226 +151,226 @@ func (in *restoreJob) place() *jsapi.Error {
 }
 
 // begin creates the folder, and returns the subject for the chunks.
-func (in *restoreJob) begin() (subj string, err error) {
-	e := in.tenant.engine
+func (job *restoreJob) begin() (subj string, err error) {
+	e := job.tenant.engine
 	if e.restoring.Add(1) > restoresMax {
 		e.restoring.Add(-1)
 		return "", errRestores
 	}
-	gone := *in.entry
+	gone := *job.assignment
 	gone.Deleted, gone.InitialVoters, gone.Replicas, gone.Leaving = true, nil, nil, nil
 	if err = e.catalog.Put(&gone); err == nil {
-		options := e.replicaOptions(in.entry)
-		if in.entry.InitialVoters != nil {
+		options := e.replicaOptions(job.assignment)
+		if job.assignment.InitialVoters != nil {
 			options.Join = neverJoins
 		}
-		in.to, err = replica.Restore(options, e.clock.Now())
+		job.to, err = replica.Restore(options, e.clock.Now())
 	}
 	if err != nil {
 		e.restoring.Add(-1)
 		return "", errors.Join(err, e.discard(&gone))
 	}
 	from, to := io.Pipe()
-	in.chunks = to
-	if !e.tasks.Go("restore", func(ctx context.Context) { in.run(ctx, from) }) {
+	job.chunks = to
+	if !e.tasks.Go("restore", func(ctx context.Context) { job.run(ctx, from) }) {
 		return "", errStopping
 	}
-	in.client = local.New(in.tenant.account, e.tasks, "", rand.Uint64())
-	subj = restoreSubject + in.entry.Config.Name + "." + newID()
-	in.silent = time.AfterFunc(restoreSilence, func() { e.tasks.Run(in.giveUp) })
-	in.client.Subscribe(subj, "", in.receiveChunk)
+	job.client = local.New(job.tenant.account, e.tasks, "", rand.Uint64())
+	subj = restoreSubject + job.assignment.Config.Name + "." + newID()
+	job.silent = time.AfterFunc(restoreSilence, func() { e.tasks.Run(job.giveUp) })
+	job.client.Subscribe(subj, "", job.receiveChunk)
 	return subj, nil
 }
 
 // run reads the archive. If it is invalid, everything is removed.
-func (in *restoreJob) run(ctx context.Context, from *io.PipeReader) {
-	e := in.tenant.engine
+func (job *restoreJob) run(ctx context.Context, from *io.PipeReader) {
+	e := job.tenant.engine
 	stop := context.AfterFunc(ctx, func() { from.CloseWithError(errStopping) })
 	defer stop()
 	defer e.restoring.Add(-1)
-	defer close(in.read)
-	if in.err = archive.Read(from, in); in.err == nil {
-		in.err = in.end()
+	defer close(job.read)
+	if job.err = archive.Read(from, job); job.err == nil {
+		job.err = job.end()
 	}
-	if in.err != nil {
-		from.CloseWithError(in.err)
-		in.discard()
+	if job.err != nil {
+		from.CloseWithError(job.err)
+		job.discard()
 	}
 }
 
-func (in *restoreJob) discard() {
-	e := in.tenant.engine
-	if err := errors.Join(in.to.Discard(), e.discard(in.entry)); err != nil && e.tasks.Context().Err() == nil {
-		e.log.Warn(fmt.Sprintf("Files of the stream %q, which was not restored, are left behind until the next start: %v", in.entry.Config.Name, err))
+func (job *restoreJob) discard() {
+	e := job.tenant.engine
+	if err := errors.Join(job.to.Discard(), e.discard(job.assignment)); err != nil && e.tasks.Context().Err() == nil {
+		e.log.Warn(fmt.Sprintf("Files of the stream %q, which was not restored, are left behind until the next start: %v", job.assignment.Config.Name, err))
 	}
 }
 
 // giveUp ends a restore whose client has stopped sending.
-func (in *restoreJob) giveUp() {
-	in.chunks.CloseWithError(errSilence)
-	in.client.Close()
-	<-in.read
-	in.complete()
+func (job *restoreJob) giveUp() {
+	job.chunks.CloseWithError(errSilence)
+	job.client.Close()
+	<-job.read
+	job.complete()
 }
 
 // receiveChunk handles the next chunk.
-func (in *restoreJob) receiveChunk(m *local.Msg) {
-	if !in.silent.Stop() {
+func (job *restoreJob) receiveChunk(m *local.Msg) {
+	if !job.silent.Stop() {
 		return // it comes too late
 	}
 	if len(m.Payload) > 0 {
-		in.bytes += int64(len(m.Payload))
-		_, _ = in.chunks.Write(m.Payload) // an error becomes the answer to the last chunk
+		job.bytes += int64(len(m.Payload))
+		_, _ = job.chunks.Write(m.Payload) // an error becomes the answer to the last chunk
 		m.Respond(nil, nil)
-		in.silent.Reset(restoreSilence)
+		job.silent.Reset(restoreSilence)
 		return
 	}
-	in.chunks.Close()
-	<-in.read
-	in.client.Close()
-	t, reply := in.tenant, m.Reply
-	enter := func() { in.activate(reply) }
+	job.chunks.Close()
+	<-job.read
+	job.client.Close()
+	t, reply := job.tenant, m.Reply
+	enter := func() { job.activate(reply) }
 	if t.engine.group() != nil && t.line.add(t.engine.tasks, enter) || t.client.Take(func(*local.Msg) { enter() }, new(wire.Msg)) {
 		return
 	}
-	in.discard()
+	job.discard()
 }
 
 // activate makes the stream available to clients. Like all changes of the account's list of streams, it waits for its
 // turn.
-func (in *restoreJob) activate(reply string) {
-	t, e, config := in.tenant, in.tenant.engine, in.entry.Config
-	if in.err != nil { // everything has already been removed
-		in.answer(reply, nil, in.err)
+func (job *restoreJob) activate(reply string) {
+	t, e, config := job.tenant, job.tenant.engine, job.assignment.Config
+	if job.err != nil { // everything has already been removed
+		job.answer(reply, nil, job.err)
 		return
 	}
-	p, err := in.create()
+	p, err := job.create()
 	if err != nil {
 		if !errors.Is(err, ErrNoQuorum) { // otherwise the others may still decide that it exists
-			in.discard()
+			job.discard()
 		}
-		in.answer(reply, nil, err)
+		job.answer(reply, nil, err)
 		return
 	}
 	t.client.Publish(jsapi.SubjectStreamCreated+config.Name, "", nil, t.streamAction("create", config.Name))
 	if p != nil {
-		p.ask(func() { in.answer(reply, p.info(true), nil) }, func(err *jsapi.Error) { in.answer(reply, nil, err) })
+		p.ask(func() { job.answer(reply, p.info(true), nil) }, func(err *jsapi.Error) { job.answer(reply, nil, err) })
 		return
 	}
 	e.tasks.Go("ask a leader", func(ctx context.Context) {
 		ctx, cancel := context.WithTimeout(ctx, restoreSilence)
 		defer cancel()
-		if info := t.askLeader(ctx, in.entry); info != nil {
-			in.answer(reply, info, nil)
+		if info := t.askLeader(ctx, job.assignment); info != nil {
+			job.answer(reply, info, nil)
 		} else {
-			in.answer(reply, nil, jsapi.ErrClusterNotAvail)
+			job.answer(reply, nil, jsapi.ErrClusterNotAvail)
 		}
 	})
 }
 
 // create creates the stream. If it returns nil, the stream does not exist yet: the servers have agreed on it, and will
 // open it soon.
-func (in *restoreJob) create() (*Partition, error) {
-	t, e := in.tenant, in.tenant.engine
+func (job *restoreJob) create() (*Partition, error) {
+	t, e := job.tenant, job.tenant.engine
 	if !t.serves() {
 		return nil, jsapi.ErrNotEnabledForAccount
 	}
-	if err := in.check(); err != nil { // other streams may exist by now
+	if err := job.check(); err != nil { // other streams may exist by now
 		return nil, err
 	}
-	if err := in.checkRoom(); err != nil {
+	if err := job.checkRoom(); err != nil {
 		return nil, err
 	}
 	if g := e.group(); g != nil {
-		return nil, g.Propose(e.tasks.Context(), &Command{Stream: in.entry})
+		return nil, g.Propose(e.tasks.Context(), &Command{Stream: job.assignment})
 	}
-	return t.create(in.entry, in.inMemory())
+	return t.create(job.assignment, job.inMemory())
 }
 
 // answer answers the last chunk.
-func (in *restoreJob) answer(reply string, info *jsapi.StreamInfo, err error) {
+func (job *restoreJob) answer(reply string, info *jsapi.StreamInfo, err error) {
 	a := &jsapi.StreamCreateResponse{Response: jsapi.Response{Type: jsapi.StreamCreate.ResponseType()}, StreamInfo: info}
 	if err != nil {
-		a.Error = jsapi.ErrStreamRestore.With(in.tenant.engine.publicText(err))
+		a.Error = jsapi.ErrStreamRestore.With(job.tenant.engine.publicText(err))
 	} else {
 		a.Domain = "" // the form that clients know
 	}
-	in.complete()
+	job.complete()
 	if reply != "" {
-		in.tenant.client.Publish(reply, "", nil, marshal(a))
+		job.tenant.client.Publish(reply, "", nil, marshal(a))
 	}
 }
 
 // complete announces the end of the restore, whatever its result.
-func (in *restoreJob) complete() {
-	t, name := in.tenant, in.entry.Config.Name
+func (job *restoreJob) complete() {
+	t, name := job.tenant, job.assignment.Config.Name
 	t.client.Publish(jsapi.SubjectRestoreComplete+name, "", nil, marshal(&jsapi.RestoreComplete{
-		Event: newEvent(jsapi.TypeRestoreComplete), Stream: name, Start: in.begun, End: time.Now().UTC(), Bytes: in.bytes, Client: in.who, Domain: t.engine.o.Domain,
+		Event: newEvent(jsapi.TypeRestoreComplete), Stream: name, Start: job.begun, End: time.Now().UTC(), Bytes: job.bytes, Client: job.who, Domain: t.engine.o.Domain,
 	}))
 }
 
 // inMemory is the initial content of a stream without files.
-func (in *restoreJob) inMemory() *replica.Restoration {
-	if in.to.Durable() {
+func (job *restoreJob) inMemory() *replica.Restoration {
+	if job.to.Durable() {
 		return nil
 	}
-	return in.to
+	return job.to
 }
 
 // checkRoom checks that the account and this server have enough room for what was read so far.
-func (in *restoreJob) checkRoom() error {
-	t, e, kind := in.tenant, in.tenant.engine, in.entry.Config.Storage
-	_, bytes := in.to.Store.Held()
+func (job *restoreJob) checkRoom() error {
+	t, e, kind := job.tenant, job.tenant.engine, job.assignment.Config.Storage
+	_, bytes := job.to.Store.Held()
 	mine, all := int64(-1), e.limits.Load().MaxStorage
-	if limits := t.limits.Load().For(in.entry.Config.Replicas); limits != nil {
+	if limits := t.limits.Load().For(job.assignment.Config.Replicas); limits != nil {
 		mine = limits.MaxStorage
 		if kind == jsapi.MemoryStorage {
 			mine, all = limits.MaxMemory, e.limits.Load().MaxMemory
 		}
 	}
 	switch {
-	case mine >= 0 && t.heldLike(in.entry.Config, t.limits.Load())+int64(bytes) > mine:
+	case mine >= 0 && t.heldLike(job.assignment.Config, t.limits.Load())+int64(bytes) > mine:
 		return jsapi.ErrAccountResourcesExceeded
 	case all == account.Nothing || all > 0 && e.held[kind].Load()+int64(bytes) > all:
 		return jsapi.ErrInsufficientResources
-	case in.to.Durable() && (e.diskFull() || e.dirGone()):
+	case job.to.Durable() && (e.diskFull() || e.dirGone()):
 		return jsapi.ErrStorageResourcesExceeded
 	}
-	in.checkAt = bytes + roomCheckBytes
+	job.checkAt = bytes + roomCheckBytes
 	return nil
 }
 
 // end completes the files.
-func (in *restoreJob) end() error {
-	state := in.found
+func (job *restoreJob) end() error {
+	state := job.found
 	if state == nil {
-		state = &in.state
+		state = &job.state
 	}
-	return in.to.Finish(state.FirstSeq, state.LastSeq, jsapi.Nanos(state.LastTime))
+	return job.to.Finish(state.FirstSeq, state.LastSeq, jsapi.Nanos(state.LastTime))
 }
 
 // State implements archive.Handler.
-func (in *restoreJob) State(s *jsapi.StreamState) error {
-	in.found = s
+func (job *restoreJob) State(s *jsapi.StreamState) error {
+	job.found = s
 	return jsapi.CheckTimes(s)
 }
 
 // Message implements archive.Handler.
-func (in *restoreJob) Message(m *stream.Message) error {
-	if _, bytes := in.to.Store.Held(); bytes >= in.checkAt {
-		if err := in.checkRoom(); err != nil {
+func (job *restoreJob) Message(m *stream.Message) error {
+	if _, bytes := job.to.Store.Held(); bytes >= job.checkAt {
+		if err := job.checkRoom(); err != nil {
 			return err
 		}
 	}
-	return in.to.Add(m)
+	return job.to.Add(m)
 }
 
 // Removed implements archive.Handler.
-func (in *restoreJob) Removed(first, last uint64) error { return in.to.Remove(first, last) }
+func (job *restoreJob) Removed(first, last uint64) error { return job.to.Remove(first, last) }
 
 // Consumer implements archive.Handler. The consumer's configuration is checked like a client's request.
-func (in *restoreJob) Consumer(c *archive.Consumer) error {
-	config := c.Config.FitTo(in.entry.Config)
+func (job *restoreJob) Consumer(c *archive.Consumer) error {
+	config := c.Config.FitTo(job.assignment.Config)
 	if config.Name == "" {
 		config.Name = c.Name
 	}
@@ -381,9 +381,9 @@ func (in *restoreJob) Consumer(c *archive.Consumer) error {
 		return fmt.Errorf("consumer %q: %w", c.Name, err)
 	}
 	scope := &jsapi.ConsumerScope{
-		Stream: in.entry.Config, Clustered: in.tenant.engine.cluster != nil,
+		Stream: job.assignment.Config, Clustered: job.tenant.engine.cluster != nil,
 		Others: func(yield func(*jsapi.ConsumerConfig) bool) {
-			for _, other := range in.to.Consumers.ByName {
+			for _, other := range job.to.Consumers.ByName {
 				if !yield(other.Saved.Config) {
 					return
 				}
@@ -393,10 +393,10 @@ func (in *restoreJob) Consumer(c *archive.Consumer) error {
 	if err := jsapi.CheckConsumer(config, scope); err != nil {
 		return fmt.Errorf("consumer %q: %w", c.Name, err)
 	}
-	if config.Push() && !in.by.mayDeliver(config.DeliverSubject) {
+	if config.Push() && !job.by.mayDeliver(config.DeliverSubject) {
 		return fmt.Errorf("consumer %q: permissions violation for delivery to %q", c.Name, config.DeliverSubject)
 	}
-	return in.to.AddConsumer(c.Name, &replica.SavedConsumer{Created: in.begun, Config: config}, &c.Positions)
+	return job.to.AddConsumer(c.Name, &replica.SavedConsumer{Created: job.begun, Config: config}, &c.Positions)
 }
 
 // neverJoins is for a replica that will only belong to a group once it is restored.

@@ -3,6 +3,7 @@ package jetstream
 import (
 	"bytes"
 	"context"
+	"sync/atomic"
 	"time"
 
 	"dunlin/internal/core/stream"
@@ -30,54 +31,61 @@ func (a *Assignment) SettingsRevision() uint64 {
 	return a.Revision + 1
 }
 
+// settings keeps the configuration in a partition's log up to date with its assignment.
+type settings struct {
+	p              *Partition
+	loggedRevision atomic.Uint64 // the revision in the log when the leader last checked; any goroutine may read it
+}
+
 // isLatest reports whether an entry is known to be at least as new as the settings in the log. It runs in the loop.
-func (p *Partition) isLatest(a *Assignment) bool {
-	machine := p.replica.Machine
+func (s *settings) isLatest(a *Assignment) bool {
+	machine := s.p.replica.Machine
 	if a.InitialVoters == nil || machine.Config().Name == "" { // no other server has proposed settings
 		return true
 	}
 	latest := machine.Revision()
-	if p.leader != nil {
-		latest = max(latest, p.leader.confirmed)
+	if s.p.leader != nil {
+		latest = max(latest, s.p.leader.confirmed)
 	}
 	return latest != 0 && a.SettingsRevision() >= latest
 }
 
-// hasSettings reports whether the log has the settings of an entry. An earlier revision with the same configuration does
+// inLog reports whether the log has the settings of an entry. An earlier revision with the same configuration does
 // not count: a server that only knows a revision in between would replace it. It runs in the loop.
-func (p *Partition) hasSettings(a *Assignment) bool {
-	machine := p.replica.Machine
-	if a.InitialVoters != nil && p.isLatest(a) && machine.Revision() < a.SettingsRevision() {
+func (s *settings) inLog(a *Assignment) bool {
+	machine := s.p.replica.Machine
+	if a.InitialVoters != nil && s.isLatest(a) && machine.Revision() < a.SettingsRevision() {
 		return false
 	}
 	return bytes.Equal(marshal(machine.Config()), marshal(a.Config))
 }
 
-// settings is the newest configuration that this server knows. It runs in the loop.
-func (p *Partition) settings() *jsapi.StreamConfig {
-	if a := p.assignment.Load(); p.isLatest(a) {
+// latest is the newest configuration that this server knows. It runs in the loop.
+func (s *settings) latest() *jsapi.StreamConfig {
+	if a := s.p.assignment.Load(); s.isLatest(a) {
 		return a.Config
 	}
-	return new(*p.replica.Machine.Config()) // the machine changes its own in place
+	return new(*s.p.replica.Machine.Config()) // the machine changes its own in place
 }
 
-// applySettings makes the leader serve the stream with its newest configuration, and proposes that if the log lacks it.
-func (p *Partition) applySettings() {
-	p.updateDirectSubs()
+// apply makes the leader serve the stream with its newest configuration, and proposes that if the log lacks it.
+func (s *settings) apply() {
+	p := s.p
+	p.directGets.updateSubs()
 	l := p.leader
 	if l == nil || p.ended != nil {
 		return
 	}
-	p.loggedRevision.Store(p.replica.Machine.Revision())
+	s.loggedRevision.Store(p.replica.Machine.Revision())
 	switch a := p.assignment.Load(); {
-	case p.hasSettings(a):
-	case p.isLatest(a):
+	case s.inLog(a):
+	case s.isLatest(a):
 		_ = l.configure(journal.Control, p.assignment.Load, func(stream.Result) {}) // the next leader does it again
 	case p.replica.Machine.Revision() == 0 && l.confirmed == 0:
 		l.confirmRevision()
 	}
-	config := p.settings()
-	p.allowBatches(config)
+	config := s.latest()
+	p.batching.allow(config)
 	p.subscribe(config.Subjects)
 	l.startSources(config)
 }
@@ -95,13 +103,13 @@ func (g *Group) RaiseRevision(a *Assignment, logged uint64) (_ *Assignment, err 
 	return a, err
 }
 
-// confirmRevision asks the meta group for the latest revision of the settings, and then calls applySettings again.
+// confirmRevision asks the meta group for the latest revision of the settings, and then calls apply again.
 func (l *leader) confirmRevision() {
 	if l.confirming {
 		return
 	}
 	l.confirming = true
-	p := l.stream
+	p := l.p
 	p.engine.tasks.Go("confirm settings", func(ctx context.Context) {
 		revision := p.engine.latestRevision(ctx, p.id)
 		if revision == 0 && !sleep(ctx, confirmAgain) {
@@ -110,7 +118,7 @@ func (l *leader) confirmRevision() {
 		p.Do(func() {
 			l.confirming, l.confirmed = false, revision
 			if p.leader == l && !p.declines() {
-				p.applySettings()
+				p.settings.apply()
 			}
 		})
 	})

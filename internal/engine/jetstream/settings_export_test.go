@@ -21,7 +21,7 @@ func (e *Engine) RaiseRevision(account, name string, by uint64) (err error) {
 	p.ask(func() {
 		ahead := *p.assignment.Load()
 		ahead.Revision += by
-		err = p.leader.configure(journal.Control, func() *Assignment { return &ahead }, func(stream.Result) { p.applySettings() })
+		err = p.leader.configure(journal.Control, func() *Assignment { return &ahead }, func(stream.Result) { p.settings.apply() })
 	}, nil)
 	return err
 }

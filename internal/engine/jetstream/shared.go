@@ -247,7 +247,7 @@ func (e *Engine) serveEntry(g *Group, have, want *Assignment, survives bool) err
 		if l := p.log.Load(); l != nil {
 			l.Locate(want.Locations())
 		}
-		p.Do(p.applySettings)
+		p.Do(p.settings.apply)
 		return nil
 	}
 	p, err := t.load(want)

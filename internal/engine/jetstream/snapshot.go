@@ -42,7 +42,7 @@ var (
 
 // backup is the archive of a stream that is being sent to a client.
 type backup struct {
-	stream  *Partition
+	p  *Partition
 	client  *local.Client
 	to, ack string
 	chunk   []byte
@@ -87,9 +87,9 @@ func or(n, usual int) int {
 
 // beginBackup records the current state. It runs in the loop.
 func (r *request) beginBackup(p *Partition, q *jsapi.SnapshotRequest) {
-	t, info, begun, who := p.tenant, p.info(false), time.Now().UTC(), r.client()
+	t, info, begun, who := p.tenant, p.info(false), time.Now().UTC(), r.requesterInfo()
 	b := &backup{
-		stream: p, to: q.DeliverSubject, ack: snapshotAck + p.name + "." + newID() + ".",
+		p: p, to: q.DeliverSubject, ack: snapshotAck + p.name + "." + newID() + ".",
 		size: min(max(or(q.ChunkSize, chunkUsual), chunkMin), chunkMax), window: min(max(or(q.WindowSize, windowUsual), 1), windowMax), woken: make(chan struct{}, 1),
 	}
 	var consumers []*archive.Consumer
@@ -130,7 +130,7 @@ func (r *request) beginBackup(p *Partition, q *jsapi.SnapshotRequest) {
 // awaitClient waits until the client subscribes to the subject of the chunks itself. The wildcard subscription for its
 // replies may match that, too, but then the first chunks would be lost.
 func (b *backup) awaitClient(ctx context.Context, listens <-chan struct{}) {
-	if b.stream.tenant.account.Subs.HasLiteral(b.to, "") {
+	if b.p.tenant.account.Subs.HasLiteral(b.to, "") {
 		return
 	}
 	wait := time.NewTimer(interestWait)
@@ -144,8 +144,8 @@ func (b *backup) awaitClient(ctx context.Context, listens <-chan struct{}) {
 
 // send sends the whole archive, and reports the result at the end.
 func (b *backup) send(ctx context.Context, state *jsapi.StreamState, consumers []*archive.Consumer) error {
-	t := b.stream.tenant
-	b.client = local.New(t.account, b.stream.engine.tasks, "", rand.Uint64())
+	t := b.p.tenant
+	b.client = local.New(t.account, b.p.engine.tasks, "", rand.Uint64())
 	defer b.client.Close()
 	b.client.Subscribe(b.ack+"*.*", "", b.confirm)
 	err := b.write(ctx, state, consumers)
@@ -156,7 +156,7 @@ func (b *backup) send(ctx context.Context, state *jsapi.StreamState, consumers [
 	case errors.Is(err, errNoFlow):
 		header = []byte("NATS/1.0 408 No Flow Response\r\n\r\n")
 	case err != nil:
-		header = fmt.Appendf(nil, "NATS/1.0 500 %s\r\n\r\n", strings.NewReplacer("\r", " ", "\n", " ").Replace(b.stream.engine.publicText(err)))
+		header = fmt.Appendf(nil, "NATS/1.0 500 %s\r\n\r\n", strings.NewReplacer("\r", " ", "\n", " ").Replace(b.p.engine.publicText(err)))
 	default:
 		if len(b.chunk) > 0 {
 			b.client.Publish(b.to, "", nil, b.chunk)
@@ -173,7 +173,7 @@ func (b *backup) send(ctx context.Context, state *jsapi.StreamState, consumers [
 // write writes the archive: the current messages and, if new messages replace old ones, also those that arrive until it
 // is complete. Otherwise, the archive could contain neither the old nor the new message of some subjects.
 func (b *backup) write(ctx context.Context, state *jsapi.StreamState, consumers []*archive.Consumer) error {
-	p, config := b.stream, b.stream.assignment.Load().Config
+	p, config := b.p, b.p.assignment.Load().Config
 	replaces := config.MaxMsgsPer > 0 || config.AllowRollup
 	w := archive.NewWriter(backupWriter{b, ctx}, time.Now())
 	saved := *state

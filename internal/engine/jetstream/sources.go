@@ -14,7 +14,7 @@ import (
 
 // startSources makes the leader copy the streams that a configuration names. Sources that have not changed continue.
 func (l *leader) startSources(c *jsapi.StreamConfig) {
-	p, old := l.stream, l.sources
+	p, old := l.p, l.sources
 	l.sources = nil
 	to := &sourcing.Target{Host: (*target)(p), Stream: p.name, Domain: p.engine.o.Domain, Client: p.tenant.client, Log: p.engine.log, API: p.engine.apiOf}
 	add := func(config *jsapi.StreamSource, mirror bool) {
@@ -89,7 +89,7 @@ func (t *target) Receive(from *sourcing.Source, run []wire.Msg, sub *sublist.Sub
 	if in.closed || !in.copies.Add(from, run, sub) {
 		return 0
 	}
-	in.requestFlush((*Partition)(t), b)
+	in.requestFlush(b)
 	return len(run)
 }
 
@@ -138,7 +138,7 @@ func (t *target) AfterProposed(run func()) {
 
 // Send implements sourcing.Host.
 func (t *target) Send(subject, header []byte) {
-	t.pub.MayControl = perm.IsFlowControl(subject) // the other side chose the subject
-	(*Partition)(t).send(subject, nil, header, nil)
-	t.pub.MayControl = false
+	t.out.pub.MayControl = perm.IsFlowControl(subject) // the other side chose the subject
+	(*Partition)(t).out.send(subject, nil, header, nil)
+	t.out.pub.MayControl = false
 }

@@ -19,70 +19,82 @@ import (
 	"dunlin/internal/engine/journal"
 	"dunlin/internal/engine/replica"
 	"dunlin/internal/proto/jsapi"
-	"dunlin/internal/proto/sysapi"
 	"dunlin/internal/proto/wire"
 )
 
-// Partition is one stream of an account.
+// Partition is one replicated log of a stream on this server, with everything that serves it. Each of its parts has a
+// single job. Unless a part says otherwise, only the loop may use it.
 type Partition struct {
-	engine         *Engine
-	tenant         *tenant
-	id             journal.ID
-	name           string
-	assignment     atomic.Pointer[Assignment]
-	subs           ingestSubs
-	directGets     directGets
-	used           usage
-	leads          atomic.Bool                      // whether this server leads it
-	log            atomic.Pointer[consensus.Log]    // nil if the stream is not replicated
-	ledSince       atomic.Int64                     // Unix time in ns; 0 while another server leads it
-	lostAt         atomic.Int64                     // when it stopped leading, until another server leads or that is reported
-	ledIn          atomic.Uint64                    // the last term in which this server led
-	settledAt      atomic.Uint64                    // the revision of the entry whose replicas the group has, plus one
-	loggedRevision atomic.Uint64                    // the revision of the settings in the log, when the leader last checked
-	fault          atomic.Pointer[jsapi.Error]      // that has stopped it, for goroutines other than its loop
-	refused        atomic.Uint64                    // publishes that this server answered with an error
-	idleDetail     atomic.Pointer[sysapi.JszStream] // the details of an idle stream, so that monitoring does not open its files
+	engine *Engine
+	tenant *tenant
+	id     journal.ID
+	name   string
 
-	inbox       inbox
-	arrived     arrivedCalls
-	directBytes atomic.Int64 // bytes of waiting direct gets
-	drained     sync.Cond
-	woken       sync.Cond // wakes the waiting loop
-	deadline    Deadline  // for the wheel
+	// Any goroutine may use these fields.
+	assignment atomic.Pointer[Assignment]
+	used       usage
+	leads      atomic.Bool                   // whether this server is the leader
+	log        atomic.Pointer[consensus.Log] // nil if the stream is not replicated
+	ledSince   atomic.Int64                  // Unix time in ns; 0 while another server leads
+	ledIn      atomic.Uint64                 // the last term in which this server led
+	settledAt  atomic.Uint64                 // the revision of the assignment whose replicas the group has, plus one
+	fault      atomic.Pointer[jsapi.Error]   // the error that has stopped the partition
+	arrived    arrivedCalls
+	deadline   Deadline // belongs to the scheduler
 
-	// Only the loop may use the following fields.
-	replica      *replica.Replica
-	leader       *leader      // nil while another server leads, and after the stream has ended
-	ended        *jsapi.Error // why the stream no longer does anything
-	pub          *broker.Publisher
-	work         work
-	ops          []op
-	appliedBatch uint64 // number of the last one that was applied, like all before it
-	lastBatch    uint64 // number of the last one that was applied or refused
-	saveAt       int64  // not earlier, because the last checkpoint has failed
-	lastWork     int64  // when there was last something to do
-	handOverAt   int64  // not earlier: something in the files is damaged
-	idleUntil    int64  // when the machine has something to do; 0: never
-	planned      int64  // when the wheel will wake the stream
-	startup      startupWork
-	tally        auditTally // of the replicas, if this server leads
-	pendingAudit *audit     // from the leader; nil if it was answered
-	answered     uint64     // index of the last answer; 0 after a copy
+	replica *replica.Replica
+	leader  *leader      // nil while another server leads, and after the partition has ended
+	ended   *jsapi.Error // why the partition no longer does anything
+	startup startupWork
 
-	prefix  []byte // of acknowledgements
-	acks    []byte // waiting for more to the same client
-	scratch []byte
-	replies jsapi.Replies
-	tail    []byte
+	subs         ingestSubs
+	inbox        inbox
+	batching     batching
+	loop         loop
+	out          outbox
+	reader       reader
+	directGets   directGets
+	settings     settings
+	checkpointer checkpointer
+	snapshots    snapshots
+	auditor      auditor
+	advisories   advisories
+}
+
+// replicaHost combines the parts of a partition that its replica and its log call.
+type replicaHost struct {
+	*Partition
+	*inbox
+	*checkpointer
+	*snapshots
+}
+
+// connectParts gives each part its partition.
+func (p *Partition) connectParts() *Partition {
+	p.inbox.p, p.batching.p, p.loop.p, p.out.p, p.reader.p, p.directGets.p = p, p, p, p, p, p
+	p.settings.p, p.checkpointer.p, p.snapshots.p, p.auditor.p, p.advisories.p = p, p, p, p, p
+	p.inbox.drained.L, p.inbox.woken.L = &p.inbox.mu, &p.inbox.mu
+	return p
 }
 
 func (p *Partition) Deadline() *Deadline { return &p.deadline }
 
+// outbox publishes what a partition sends to clients. It reuses its buffers, so a message costs no allocation.
+type outbox struct {
+	p       *Partition
+	pub     *broker.Publisher // nil while the partition is idle
+	refused atomic.Uint64     // how many publishes were answered with an error; any goroutine may read it
+	prefix  []byte            // the text with which every acknowledgement begins
+	acks    []byte            // acknowledgements that wait for more to the same client
+	replies jsapi.Replies
+	scratch []byte
+	tail    []byte
+}
+
 // refuse tells a publisher that a message was not stored.
-func (p *Partition) refuse(reply []byte, err *jsapi.Error) {
-	p.refused.Add(1)
-	p.send(reply, nil, nil, marshal(&jsapi.PubAckResponse{Error: err, PubAck: &jsapi.PubAck{Stream: p.name}}))
+func (out *outbox) refuse(reply []byte, err *jsapi.Error) {
+	out.refused.Add(1)
+	out.send(reply, nil, nil, marshal(&jsapi.PubAckResponse{Error: err, PubAck: &jsapi.PubAck{Stream: out.p.name}}))
 }
 
 // refusal is the error for clients if the log does not accept a command.
@@ -104,8 +116,8 @@ func (p *Partition) Do(run func()) {
 func (p *Partition) Changed(before, now replica.State, err error) {
 	switch now {
 	case replica.Active, replica.ReadOnly:
-		p.idleUntil = 0
-		p.idleDetail.Store(nil)
+		p.checkpointer.idleUntil = 0
+		p.checkpointer.idleDetail.Store(nil)
 	case replica.Offline:
 		if before != replica.Opening { // otherwise, the caller gets the error
 			p.engine.log.Error(fmt.Sprintf("Stream %q of account %q is offline: %v", p.name, p.tenant.account.Name, err))
@@ -114,7 +126,7 @@ func (p *Partition) Changed(before, now replica.State, err error) {
 		p.fault.Store(p.ended)
 		p.engine.scheduler.Set(p, 0)
 		if p.Replicated() && (replica.IsDamage(err) || errors.Is(err, errDiffers)) {
-			p.engine.tasks.Go("repair", p.repair)
+			p.engine.tasks.Go("repair", p.snapshots.repair)
 		}
 	}
 }
@@ -128,13 +140,13 @@ func (p *Partition) setTerm(term uint64) {
 	}
 	if was := p.leads.Swap(term > 0); term > 0 && p.ended == nil {
 		p.becomeLeader(term)
-		p.lostAt.Store(0)
-		p.adviseLeader()
+		p.advisories.lostAt.Store(0)
+		p.advisories.streamLeader()
 	} else if p.ledSince.Store(0); was && term == 0 {
-		p.lostAt.Store(p.now())
+		p.advisories.lostAt.Store(p.now())
 	}
 	if p.Replicated() {
-		if p.applySettings(); term == 0 {
+		if p.settings.apply(); term == 0 {
 			p.subscribe(nil)
 		}
 	}
@@ -153,7 +165,7 @@ func (p *Partition) freeze(err error) {
 		l.refuseProposals(why)
 		l.endSources()
 	}
-	p.finishBatch(0)
+	p.loop.finishBatch(0)
 	p.replica.DelayErasing(why)
 }
 
@@ -183,7 +195,7 @@ func (p *Partition) delete() {
 	p.stepDown(consumer.ConsumerDeleted, jsapi.ErrStreamNotFound)
 	p.ended = jsapi.ErrStreamNotFound
 	p.engine.scheduler.Set(p, 0)
-	p.pub.FlushAll()
+	p.out.pub.FlushAll()
 	p.setUsage(0, 0)
 	if err := p.replica.Delete(); err != nil {
 		p.engine.log.Warn(fmt.Sprintf("Files of the deleted stream %q are left behind: %v", p.name, err))
@@ -214,7 +226,7 @@ func (p *Partition) unsubscribe() {
 	p.subs.stopped = true
 	p.subs.mu.Unlock()
 	p.subscribe(nil)
-	p.directGets.stop(p)
+	p.directGets.stop()
 }
 
 // resubscribe undoes unsubscribe.
@@ -226,7 +238,7 @@ func (p *Partition) resubscribe() {
 	p.directGets.stopped = false
 	p.directGets.mu.Unlock()
 	p.subscribe(p.assignment.Load().Config.Subjects)
-	p.updateDirectSubs()
+	p.directGets.updateSubs()
 }
 
 func (t *ingestSubs) set(p *Partition, subjects []string) {
@@ -243,7 +255,7 @@ func (t *ingestSubs) set(p *Partition, subjects []string) {
 			old = slices.Delete(old, i, i+1)
 			continue
 		}
-		sub := sublist.NewSub(p, []byte(subj), nil, nil)
+		sub := sublist.NewSub(&p.inbox, []byte(subj), nil, nil)
 		t.subs = append(t.subs, sub)
 		account.Subscribe(sub)
 	}
@@ -255,11 +267,11 @@ func (t *ingestSubs) set(p *Partition, subjects []string) {
 // serve makes the stream receive messages according to its configuration.
 func (p *Partition) serve(c *jsapi.StreamConfig) {
 	if p.Replicated() {
-		p.Do(p.applySettings)
+		p.Do(p.settings.apply)
 		return
 	}
 	p.subscribe(c.Subjects)
-	p.updateDirectSubs()
+	p.directGets.updateSubs()
 	p.enqueue(nil, op{run: func() { p.leader.startSources(c) }, refuse: func(*jsapi.Error) {}})
 }
 
@@ -269,8 +281,8 @@ func (p *Partition) now() int64 { return p.engine.clock.Now() }
 func (l *leader) republish(out *stream.Outcome) {
 	for i := range out.Republish {
 		r := &out.Republish[i]
-		h := wire.OpenHeader(l.stream.scratch[:0], r.Message.Header, nil)
-		h = appendField(h, jsapi.HdrStream, l.stream.name)
+		h := wire.OpenHeader(l.p.out.scratch[:0], r.Message.Header, nil)
+		h = appendField(h, jsapi.HdrStream, l.p.name)
 		h = appendField(h, jsapi.HdrSubject, r.Message.Subject)
 		h = appendField(h, jsapi.HdrSeq, strconv.FormatUint(r.Message.Seq, 10))
 		h = appendField(h, jsapi.HdrTimeStamp, time.Unix(0, r.Message.Time).UTC().Format(time.RFC3339Nano))
@@ -280,16 +292,16 @@ func (l *leader) republish(out *stream.Outcome) {
 			h = appendField(h, jsapi.HdrMsgSize, strconv.Itoa(len(body)))
 			body = nil
 		}
-		l.stream.scratch = append(h, "\r\n"...)
-		l.stream.send(r.To, nil, l.stream.scratch, body)
+		l.p.out.scratch = append(h, "\r\n"...)
+		l.p.out.send(r.To, nil, l.p.out.scratch, body)
 	}
 }
 
-func (p *Partition) setPrefix() {
-	p.prefix = append(p.prefix[:0], `{"stream":"`...)
-	p.prefix = append(p.prefix, p.name...)
-	if d := p.engine.o.Domain; d != "" {
-		p.prefix = append(append(p.prefix, `","domain":"`...), d...)
+func (out *outbox) setPrefix() {
+	out.prefix = append(out.prefix[:0], `{"stream":"`...)
+	out.prefix = append(out.prefix, out.p.name...)
+	if d := out.p.engine.o.Domain; d != "" {
+		out.prefix = append(append(out.prefix, `","domain":"`...), d...)
 	}
-	p.prefix = append(p.prefix, `","seq":`...)
+	out.prefix = append(out.prefix, `","seq":`...)
 }

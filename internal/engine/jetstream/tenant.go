@@ -189,11 +189,11 @@ func (t *tenant) update(p *Partition, a *Assignment) error {
 	if err := t.engine.catalog.Put(a); err != nil {
 		return err
 	}
-	if err := p.configure(a.Config, journal.Control); err != nil {
+	if err := p.settings.configure(a.Config, journal.Control); err != nil {
 		return errors.Join(err, t.engine.catalog.Put(p.assignment.Load()))
 	}
 	p.assignment.Store(a)
-	p.allowBatches(a.Config)
+	p.batching.allow(a.Config)
 	p.serve(a.Config)
 	return nil
 }
@@ -238,7 +238,7 @@ func (a *ackSink) Deliver(run []wire.Msg, _ *sublist.Sub, b *sublist.Batch) (tak
 		if !ok {
 			continue
 		}
-		if p := (*tenant)(a).partition(to.Stream); p != nil && p.addInput(ackInput, to.Delivery, to.Consumer, &run[i], b) {
+		if p := (*tenant)(a).partition(to.Stream); p != nil && p.inbox.addInput(ackInput, to.Delivery, to.Consumer, &run[i], b) {
 			taken++
 		}
 	}
@@ -254,7 +254,7 @@ func (f *flowSink) Deliver(run []wire.Msg, _ *sublist.Sub, b *sublist.Batch) (ta
 		if !ok {
 			continue
 		}
-		if p := (*tenant)(f).partition(stream); p != nil && p.addInput(flowInput, jsapi.Delivery{}, consumer, &run[i], b) {
+		if p := (*tenant)(f).partition(stream); p != nil && p.inbox.addInput(flowInput, jsapi.Delivery{}, consumer, &run[i], b) {
 			taken++
 		}
 	}
@@ -269,7 +269,7 @@ func (a *apiSink) Deliver(run []wire.Msg, _ *sublist.Sub, b *sublist.Batch) (tak
 	for i := range run {
 		m := &run[i]
 		if name, subj, ok := jsapi.ParseDirectLast(m.Subject); ok && len(m.Body) == m.Header {
-			if p := t.partition(name); p != nil && p.getLast(subj, m, b) {
+			if p := t.partition(name); p != nil && p.directGets.getLast(subj, m, b) {
 				taken++
 				continue
 			}
@@ -306,10 +306,10 @@ func (t *tenant) dispatch(to *jsapi.Address, m *wire.Msg, b *sublist.Batch) bool
 	switch to.Call {
 	case jsapi.ConsumerNext:
 		p := t.partition([]byte(to.Stream))
-		return p != nil && p.addInput(pullInput, jsapi.Delivery{}, []byte(to.Consumer), m, b)
+		return p != nil && p.inbox.addInput(pullInput, jsapi.Delivery{}, []byte(to.Consumer), m, b)
 	case jsapi.DirectGet:
 		p := t.direct(to.Stream)
-		return p != nil && p.getDirect(to, who, m)
+		return p != nil && p.directGets.getDirect(to, who, m)
 	}
 	return t.client.Take(func(m *local.Msg) { t.call(to, who, m) }, m)
 }
