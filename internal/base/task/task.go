@@ -4,6 +4,7 @@ import (
 	"context"
 	"runtime/pprof"
 	"sync"
+	"time"
 )
 
 // namesMax limits the labels that a group remembers. Names are meant to be constants. If a caller builds one per
@@ -173,4 +174,16 @@ func (g *Group) Count() int {
 	g.tree.mu.Lock()
 	defer g.tree.mu.Unlock()
 	return g.running
+}
+
+// Sleep waits for a time. It returns false if ctx ends first.
+func Sleep(ctx context.Context, d time.Duration) bool {
+	t := time.NewTimer(d)
+	defer t.Stop()
+	select {
+	case <-ctx.Done():
+		return false
+	case <-t.C:
+		return true
+	}
 }

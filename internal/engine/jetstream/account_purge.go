@@ -17,77 +17,38 @@ var (
 // purgeAccount deletes all streams of an account on request of the system account. Outside a cluster, if the account's
 // streams are in use, its own client does that, in order with the account's other requests.
 func (r *request) purgeAccount() {
-	e, name := r.tenant.engine, r.to.Account
+	api, name := r.svc.api, r.to.Account
 	if strings.ContainsAny(name, `\/`) {
 		r.fail(jsapi.ErrStreamGeneral.With(errAccountPath))
 		return
 	}
-	done := func(err error) {
-		if err != nil {
-			r.fail(jsapi.ErrStreamDelete.With(e.publicText(err)))
+	s := api.service(name)
+	purge := func(*local.Msg) {
+		if err := api.purge(name, s); err != nil {
+			r.fail(jsapi.ErrStreamDelete.With(api.Env.publicText(err)))
 			return
 		}
 		r.answer(&jsapi.AccountPurgeResponse{Response: r.head(nil), Initiated: true})
 	}
-	if g := e.group(); g != nil {
-		done(g.purgeAccount(name))
-		return
-	}
-	e.mu.RLock()
-	t := e.tenants[name]
-	e.mu.RUnlock()
-	switch {
-	case t == nil || t.limits.Load() == nil:
-		done(e.purgeUnused(name))
-	case !t.client.Take(func(*local.Msg) { done(t.purge()) }, new(wire.Msg)):
-		done(errAccountBusy)
+	if r.svc.group() != nil || s == nil || s.Limits() == nil {
+		purge(nil)
+	} else if !s.Client.Take(purge, new(wire.Msg)) {
+		r.fail(jsapi.ErrStreamDelete.With(errAccountBusy))
 	}
 }
 
-// purgeAccount deletes all streams of an account from the roster. Their servers then remove the files.
-func (g *Group) purgeAccount(name string) error {
-	e := g.engine
-	e.mu.RLock()
-	t := e.tenants[name]
-	e.mu.RUnlock()
-	for _, old := range g.Streams() {
-		if old.Account != name {
-			continue
-		}
-		if err := g.DeleteStream(old); err != nil && !errors.Is(err, ErrDeleted) {
-			return err
-		}
-		if t != nil {
-			t.client.Publish(jsapi.SubjectStreamDeleted+old.Config.Name, "", nil, t.streamAction("delete", old.Config.Name))
-		}
-	}
-	return nil
-}
-
-// purge deletes all streams. It runs on the goroutine of the account's client.
-func (t *tenant) purge() error {
-	if t.closing.Load() {
+// purge deletes all streams of an account. s is nil if the server does not know the account.
+func (a *API) purge(account string, s *Service) error {
+	if s != nil && s.Closing.Load() {
 		return errAccountBusy
 	}
-	for _, p := range t.list() {
-		if err := t.remove(p); err != nil {
+	dir := a.Directory()
+	for _, old := range dir.List(account) {
+		if err := dir.Delete(old); err != nil && !errors.Is(err, ErrDeleted) {
 			return err
 		}
-		t.client.Publish(jsapi.SubjectStreamDeleted+p.name, "", nil, t.streamAction("delete", p.name))
-	}
-	return nil
-}
-
-// purgeUnused deletes what is stored for an account that may no longer have streams.
-func (e *Engine) purgeUnused(name string) error {
-	e.changing.Lock()
-	defer e.changing.Unlock()
-	if e.Serves(name) {
-		return errAccountBusy
-	}
-	for _, a := range e.catalog.List(name) {
-		if err := e.discard(a); err != nil {
-			return err
+		if s != nil {
+			s.adviseStream(jsapi.SubjectStreamDeleted, "delete", old.Config.Name)
 		}
 	}
 	return nil

@@ -13,20 +13,20 @@ import (
 func (o *outlet) Note(e consumer.Event) {
 	c := (*Consumer)(o)
 	p := c.p
-	of, domain := p.name+"."+c.Name, p.engine.o.Domain
+	of, domain := p.Name+"."+c.Name, p.env.Domain
 	event := func(kind string) jsapi.Event { return newEvent(kind) }
-	tell := func(subject string, v any) { p.tenant.client.Publish(subject+of, "", nil, marshal(v)) }
+	tell := func(subject string, v any) { p.Tenant.Client.Publish(subject+of, "", nil, jsapi.Encode(v)) }
 	group := ""
 	if groups := c.Saved.Config.PriorityGroups; len(groups) > 0 {
 		group = groups[0]
 	}
 	refused := jsapi.MsgRefused{
-		Stream: p.name, Consumer: c.Name, ConsumerSeq: e.ConsumerSeq, StreamSeq: e.StreamSeq, Deliveries: e.Count, Reason: e.Text, Domain: domain,
+		Stream: p.Name, Consumer: c.Name, ConsumerSeq: e.ConsumerSeq, StreamSeq: e.StreamSeq, Deliveries: e.Count, Reason: e.Text, Domain: domain,
 	}
 	switch e.Kind {
 	case consumer.Acked:
 		tell(jsapi.SubjectConsumerAcks, &jsapi.ConsumerAckMetric{
-			Event: event(jsapi.TypeConsumerAckMetric), Stream: p.name, Consumer: c.Name, ConsumerSeq: e.ConsumerSeq, StreamSeq: e.StreamSeq,
+			Event: event(jsapi.TypeConsumerAckMetric), Stream: p.Name, Consumer: c.Name, ConsumerSeq: e.ConsumerSeq, StreamSeq: e.StreamSeq,
 			Delay: time.Duration(e.Delay), Deliveries: e.Count, Domain: domain,
 		})
 	case consumer.Refused:
@@ -37,17 +37,17 @@ func (o *outlet) Note(e consumer.Event) {
 		tell(jsapi.SubjectTerminated, &refused)
 	case consumer.Exhausted:
 		tell(jsapi.SubjectMaxDeliver, &jsapi.MaxDeliver{
-			Event: event(jsapi.TypeMaxDeliver), Stream: p.name, Consumer: c.Name, StreamSeq: e.StreamSeq, Deliveries: e.Count, Domain: domain,
+			Event: event(jsapi.TypeMaxDeliver), Stream: p.Name, Consumer: c.Name, StreamSeq: e.StreamSeq, Deliveries: e.Count, Domain: domain,
 		})
 	case consumer.DeadLetter:
 		p.leader.publishDeadLetter(c, e.StreamSeq, e.Count, e.Text)
 	case consumer.Pinned:
 		tell(jsapi.SubjectPinned, &jsapi.Pinned{
-			Event: event(jsapi.TypePinned), Account: p.tenant.account.Name, Stream: p.name, Consumer: c.Name, Domain: domain, Group: group, PinnedID: e.Text,
+			Event: event(jsapi.TypePinned), Account: p.Tenant.Account.Name, Stream: p.Name, Consumer: c.Name, Domain: domain, Group: group, PinnedID: e.Text,
 		})
 	case consumer.Unpinned:
 		tell(jsapi.SubjectUnpinned, &jsapi.Unpinned{
-			Event: event(jsapi.TypeUnpinned), Account: p.tenant.account.Name, Stream: p.name, Consumer: c.Name, Domain: domain, Group: group, Reason: e.Text,
+			Event: event(jsapi.TypeUnpinned), Account: p.Tenant.Account.Name, Stream: p.Name, Consumer: c.Name, Domain: domain, Group: group, Reason: e.Text,
 		})
 	case consumer.Inactive:
 		p.leader.inactive = append(p.leader.inactive, c)
@@ -60,6 +60,6 @@ func (l *leader) deleteInactive() {
 	l.inactive = nil
 	for _, c := range idle {
 		command := replica.AppendDelete(replica.ConsumerCommand(l.p.now()), c.Name)
-		_ = l.proposeAs(l.kindFor(c.Saved.Config), command, func(stream.Result) { l.p.tenant.adviseConsumer("delete", c) }) // the consumer will report again that it is unused
+		_ = l.proposeAs(l.kindFor(c.Saved.Config), command, func(stream.Result) { l.p.Tenant.adviseConsumer("delete", c) }) // the consumer will report again that it is unused
 	}
 }

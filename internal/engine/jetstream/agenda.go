@@ -103,68 +103,80 @@ func (a *Heap[T]) down(i int) {
 	a.put(item, i)
 }
 
-// Scheduler wakes streams when they have something due, with a single timer for all.
-type Scheduler struct {
+// Scheduler wakes items when they are due, with a single timer for all.
+type Scheduler[T Sleeper] struct {
 	clock *Clock
 	tasks *task.Group
 
 	mu      sync.Mutex
-	items   Heap[*Partition]
+	items   Heap[T]
 	timer   *time.Timer
 	firesAt int64 // when the timer fires; 0 if it is not set
 }
 
+// Sleeper is an item of a Scheduler.
+type Sleeper interface {
+	Timed
+	// Wake is called once the item is due. It must not wait.
+	Wake()
+}
+
+// NewScheduler returns a scheduler whose timer runs in tasks.
+func NewScheduler[T Sleeper](c *Clock, tasks *task.Group) *Scheduler[T] {
+	return &Scheduler[T]{clock: c, tasks: tasks}
+}
+
 // Set wakes a stream at a time, instead of the time set before.
-func (w *Scheduler) Set(p *Partition, at int64) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.items.Set(p, at)
-	w.arm()
+func (s *Scheduler[T]) Set(item T, at int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.items.Set(item, at)
+	s.arm()
 }
 
 // pollInterval is how often the wheel checks the clock while something is due: timers do not run while the system is
 // suspended, or when its clock is set.
 const pollInterval = int64(time.Minute)
 
-func (w *Scheduler) arm() {
-	next := w.items.Next()
-	if next == 0 || w.firesAt != 0 && w.firesAt <= next {
+func (s *Scheduler[T]) arm() {
+	next := s.items.Next()
+	if next == 0 || s.firesAt != 0 && s.firesAt <= next {
 		return // firing too early does no harm
 	}
-	now := w.clock.Now()
-	w.firesAt = min(next, now+pollInterval)
-	wait := time.Duration(max(0, w.firesAt-now))
-	if w.timer == nil {
-		w.timer = time.AfterFunc(wait, func() { w.tasks.Run(w.fire) })
+	now := s.clock.Now()
+	s.firesAt = min(next, now+pollInterval)
+	wait := time.Duration(max(0, s.firesAt-now))
+	if s.timer == nil {
+		s.timer = time.AfterFunc(wait, func() { s.tasks.Run(s.fire) })
 		return
 	}
-	w.timer.Reset(wait)
+	s.timer.Reset(wait)
 }
 
-func (w *Scheduler) fire() {
-	now := w.clock.Now()
-	var due []*Partition
-	w.mu.Lock()
+func (s *Scheduler[T]) fire() {
+	now := s.clock.Now()
+	var due []T
+	s.mu.Lock()
 	for {
-		p, ok := w.items.PopDue(now)
+		item, ok := s.items.PopDue(now)
 		if !ok {
 			break
 		}
-		due = append(due, p)
+		due = append(due, item)
 	}
-	w.firesAt = 0
-	w.arm()
-	w.mu.Unlock()
-	for _, p := range due {
-		p.Wake()
+	s.firesAt = 0
+	s.arm()
+	s.mu.Unlock()
+	for _, item := range due {
+		item.Wake()
 	}
 }
 
-func (w *Scheduler) Stop() {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if w.timer != nil {
-		w.timer.Stop()
+func (s *Scheduler[T]) Stop() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.timer != nil {
+		s.timer.Stop()
 	}
 }
 
@@ -189,9 +201,14 @@ const (
 	trustAfter = int64(2 * time.Minute)
 )
 
-func newClock() *Clock {
+// newClock returns a clock that starts at the system's time. skew is nil, except in simulations.
+func newClock(skew func() time.Duration) *Clock {
 	now := time.Now()
-	return &Clock{began: now, last: now.UnixNano()}
+	c := &Clock{began: now, last: now.UnixNano(), skew: skew}
+	if skew != nil {
+		c.last += int64(skew())
+	}
+	return c
 }
 
 func (c *Clock) Now() int64 {

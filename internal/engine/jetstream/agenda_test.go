@@ -27,7 +27,7 @@ func near(d time.Duration) bool { return d.Abs() < 30*time.Second }
 // If the clock jumps ahead and back, no message expires early, and no ack wait stops.
 func TestAClockThatJumpsForthAndBack(t *testing.T) {
 	for _, jump := range []time.Duration{time.Hour, -time.Hour} {
-		c := newClock()
+		c := newClock(nil)
 		for range 100 {
 			if behind := run(t, c, time.Minute, jump); near(behind) {
 				t.Errorf("a jump by %s is followed at once", jump)
@@ -43,7 +43,7 @@ func TestAClockThatJumpsForthAndBack(t *testing.T) {
 // would expire late now, and early after the next start.
 func TestAClockThatWasBehind(t *testing.T) {
 	for _, jump := range []time.Duration{15 * time.Second, time.Hour, 1000 * time.Hour} {
-		c := newClock()
+		c := newClock(nil)
 		run(t, c, time.Hour, 0)
 		if behind := run(t, c, 3*time.Minute, jump); behind != 0 {
 			t.Errorf("three minutes after a jump by %s, the streams' time is %s behind", jump, behind)
@@ -53,7 +53,7 @@ func TestAClockThatWasBehind(t *testing.T) {
 
 // An idle server rarely reads the clock. A single reading must not be enough to trust it.
 func TestAClockThatNobodyReads(t *testing.T) {
-	c := newClock()
+	c := newClock(nil)
 	start, hour := c.last, int64(time.Hour)
 	if told := c.advance(hour, start+10*hour); told > start+2*hour {
 		t.Errorf("a jump is believed at its first sight: %s", time.Duration(told-start))
@@ -65,7 +65,7 @@ func TestAClockThatNobodyReads(t *testing.T) {
 
 // If the clock was ahead for a long time and is corrected, the streams' time approaches it gradually.
 func TestAClockThatWasAhead(t *testing.T) {
-	c := newClock()
+	c := newClock(nil)
 	if behind := run(t, c, 11*time.Hour, -time.Hour); behind != 0 {
 		t.Errorf("eleven hours later, the time differs by %s", behind)
 	}

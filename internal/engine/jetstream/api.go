@@ -16,7 +16,7 @@ import (
 
 // request is one API call.
 type request struct {
-	tenant  *tenant
+	svc     *Service
 	to      *jsapi.Address
 	who     sublist.Sink // the requester's connection
 	msg     *local.Msg
@@ -63,20 +63,20 @@ type apiCounts struct {
 
 // admit counts a call that is not answered yet. It returns false if too many calls of the account are waiting, for
 // example because the disk is slow.
-func (t *tenant) admit() bool {
-	if t.api.open.Add(1) <= t.engine.o.Requests {
+func (s *Service) admit() bool {
+	if s.counts.open.Add(1) <= s.api.Requests {
 		return true
 	}
-	t.api.dropped.Add(1)
-	t.engine.adviseDropped(t)
+	s.counts.dropped.Add(1)
+	s.adviseDropped()
 	return false
 }
 
 // call handles a request. It runs on the goroutine of the account's client.
-func (t *tenant) call(to *jsapi.Address, who sublist.Sink, m *local.Msg) {
-	r := &request{tenant: t, to: to, who: who, msg: m}
+func (s *Service) call(to *jsapi.Address, who sublist.Sink, m *local.Msg) {
+	r := &request{svc: s, to: to, who: who, msg: m}
 	r.again = r.start
-	if !t.admit() {
+	if !s.admit() {
 		r.fail(jsapi.ErrClusterNotAvail)
 		return
 	}
@@ -85,43 +85,43 @@ func (t *tenant) call(to *jsapi.Address, who sublist.Sink, m *local.Msg) {
 
 // start executes the call, or makes it wait for earlier ones that the servers have to agree on.
 func (r *request) start() {
-	t := r.tenant
+	t := r.svc
 	if !jsapi.ServesLevel(wire.Field(r.msg.Header, jsapi.HdrRequiredAPILevel)) {
 		r.fail(jsapi.ErrRequiredApiLevel)
 		return
 	}
-	g := t.engine.group()
+	g := t.group()
 	if g == nil {
 		r.serve()
 		return
 	}
-	if !ofStream(r.to) && g.leads.Load() && g.arrived.repeats(g.ledSince.Load(), r.to.Call, r.msg) {
-		t.api.open.Add(-1)
+	if !ofStream(r.to) && g.IsLeader() && t.arrived.repeats(g.LedSince(), r.to.Call, r.msg) {
+		t.counts.open.Add(-1)
 		return
 	}
-	if p := t.partition([]byte(r.to.Stream)); p != nil && ofStream(r.to) && !r.counted {
-		if r.counted = true; p.arrived.repeats(p.ledSince.Load(), r.to.Call, r.msg) {
-			t.api.open.Add(-1)
+	if p := t.Partition([]byte(r.to.Stream)); p != nil && ofStream(r.to) && !r.counted {
+		if r.counted = true; t.arrived.repeats(p.LedSince(), r.to.Call, r.msg) {
+			t.counts.open.Add(-1)
 			return
 		}
 	}
 	if !proposes[r.to.Call] {
 		r.serve()
-	} else if !t.line.add(t.engine.tasks, r.serve) {
+	} else if !t.line.add(t.Env.Tasks, r.serve) {
 		r.fail(jsapi.ErrClusterNotAvail)
 	}
 }
 
 // serve executes the call.
 func (r *request) serve() {
-	t, to := r.tenant, r.to
+	t, to := r.svc, r.to
 	do, inCluster := calls[to.Call], clusterCalls[to.Call]
-	g := t.engine.group()
+	g := t.group()
 	switch {
 	case to.Call == jsapi.AccountPurge:
 		r.purgeAccount()
 	case inCluster != nil && g != nil && (forSystem[to.Call] || t.serves()):
-		inCluster(r, g)
+		inCluster(clusterRequest{r, g})
 	case !t.serves():
 		r.fail(jsapi.ErrNotEnabledForAccount)
 	case inCluster != nil:
@@ -134,7 +134,7 @@ func (r *request) serve() {
 }
 
 // serves reports whether the account may have streams.
-func (t *tenant) serves() bool { return t.limits.Load() != nil && !t.closing.Load() }
+func (s *Service) serves() bool { return s.Limits() != nil && !s.Closing.Load() }
 
 func (r *request) head(err *jsapi.Error) jsapi.Response {
 	return jsapi.Response{Type: r.to.Call.ResponseType(), Error: err}
@@ -142,7 +142,7 @@ func (r *request) head(err *jsapi.Error) jsapi.Response {
 
 // answer sends the response, and reports it to those who audit requests.
 func (r *request) answer(v any) {
-	text := marshal(v)
+	text := jsapi.Encode(v)
 	r.audit(text)
 	r.reply(text)
 }
@@ -150,21 +150,21 @@ func (r *request) answer(v any) {
 // reply publishes the response. A stream's loop does that itself, so that a client that creates a consumer gets the
 // response before the first message.
 func (r *request) reply(text []byte) {
-	r.tenant.api.total.Add(1)
-	r.tenant.api.open.Add(-1)
+	r.svc.counts.total.Add(1)
+	r.svc.counts.open.Add(-1)
 	if r.msg.Reply == "" {
 		return // the client did not ask for a response
 	}
 	if p := r.loop; p != nil {
-		p.out.send([]byte(r.msg.Reply), nil, r.header, text)
+		p.Reply([]byte(r.msg.Reply), r.header, text)
 		return
 	}
-	r.tenant.client.Publish(r.msg.Reply, "", r.header, text)
+	r.svc.Client.Publish(r.msg.Reply, "", r.header, text)
 }
 
 // fail responds with an error, in the format of the call's responses.
 func (r *request) fail(err *jsapi.Error) {
-	r.tenant.api.errors.Add(1)
+	r.svc.counts.errors.Add(1)
 	head := r.head(err)
 	switch r.to.Call {
 	case jsapi.StreamInfoCall:
@@ -190,7 +190,7 @@ func (r *request) fail(err *jsapi.Error) {
 
 // decode parses the request's body. If it is invalid, it sends an error and returns false.
 func (r *request) decode(into any) bool {
-	if err := jsapi.Decode(r.msg.Payload, into, r.tenant.engine.o.Strict); err != nil {
+	if err := jsapi.Decode(r.msg.Payload, into, r.svc.api.Strict); err != nil {
 		r.fail(err)
 		return false
 	}
@@ -208,68 +208,71 @@ func (r *request) empty() bool {
 
 // partition returns the stream that the subject names, or responds that it does not exist.
 func (r *request) partition() *Partition {
-	p := r.tenant.partition([]byte(r.to.Stream))
+	p := r.svc.Partition([]byte(r.to.Stream))
 	if p == nil {
 		r.fail(jsapi.ErrStreamNotFound)
 	}
 	return p
 }
 
-// on continues the request in the loop of the stream.
-func (r *request) on(p *Partition, run func()) {
+// on continues the request in the loop of a partition that this server leads.
+func (r *request) on(p *Partition, run func(Handle)) {
 	r.loop = p
-	p.enqueue(r.who, op{run: run, refuse: func(why *jsapi.Error) { r.declined(p, why) }})
+	p.OnLeader(r.who, run, func(why *jsapi.Error, retry bool) {
+		if !retry || !waits(r.to, len(r.msg.Reply), r.msg.Header) {
+			r.fail(why)
+			return
+		}
+		r.loop = nil
+		r.awaitTurn(p) // this server is handing over
+	})
 }
 
 // onLatest is on for requests that have to see everything that was acknowledged before, on any server.
-func (r *request) onLatest(p *Partition, run func()) {
-	log := p.log.Load()
+func (r *request) onLatest(p *Partition, run func(Handle)) {
+	log := p.Log()
 	if log == nil {
 		r.on(p, run)
 		return
 	}
 	log.Read(func(ok bool) {
 		if ok {
-			r.anywhere(p, run)
+			r.loop = p
+			p.OnReplica(r.who, run, r.fail)
 		} else {
 			r.fail(jsapi.ErrClusterNotAvail)
 		}
 	})
 }
 
-// anywhere is on for requests that do not need the leader.
-func (r *request) anywhere(p *Partition, run func()) {
-	r.loop = p
-	p.enqueue(r.who, op{run: run, refuse: r.fail, anywhere: true})
-}
-
-// withConsumer does the same for one consumer.
-func (r *request) withConsumer(run func(p *Partition, c *Consumer)) {
+// withConsumer continues the request in the loop, with the consumer that its subject names.
+func (r *request) withConsumer(run func(h Handle, c *Consumer)) {
 	p := r.partition()
 	if p == nil {
 		return
 	}
-	r.on(p, func() {
-		r.inTurn(p, r.to.Consumer, func() {
-			if c := p.leader.consumer(r.to.Consumer); c != nil {
-				run(p, c)
+	r.on(p, func(h Handle) {
+		h.InTurn(r.to.Consumer, func() {
+			if c := h.Consumer(r.to.Consumer); c != nil {
+				run(h, c)
 			} else {
 				r.fail(jsapi.ErrConsumerNotFound)
 			}
-		})
+		}, r.fail)
 	})
 }
 
 func (r *request) accountInfo() {
-	t := r.tenant
+	t := r.svc
 	r.later(func(ctx context.Context) {
 		total := t.totalUsage(ctx)
 		tier := jsapi.Tier{Memory: total.Memory, Storage: total.Storage, Consumers: total.Consumers}
 		var tiers map[string]jsapi.Tier
-		if l := t.limits.Load(); l != nil {
+		if l := t.Limits(); l != nil {
 			tier.Limits, tiers = *l, t.tiers(l)
 		}
-		for _, c := range t.configs() {
+		for _, a := range t.streams() {
+			c := a.Config
 			tier.Count(c)
 			if one, ok := tiers[jsapi.TierOf(c.Replicas)]; ok {
 				one.Count(c)
@@ -277,31 +280,32 @@ func (r *request) accountInfo() {
 			}
 		}
 		r.answer(&jsapi.AccountInfoResponse{Response: r.head(nil), AccountStats: &jsapi.AccountStats{
-			Tier: tier, Tiers: tiers, Domain: t.engine.o.Domain,
+			Tier: tier, Tiers: tiers, Domain: t.Env.Domain,
 			API: jsapi.APIStats{Level: jsapi.APILevel, Total: total.Calls, Errors: total.Errors},
 		}})
 	})
 }
 
 // tiers are the tiers of l, with the current use by the streams on this server.
-func (t *tenant) tiers(l *jsapi.AccountLimits) map[string]jsapi.Tier {
+func (s *Service) tiers(l *jsapi.AccountLimits) map[string]jsapi.Tier {
 	if len(l.Tiers) == 0 {
 		return nil
 	}
 	tiers := make(map[string]jsapi.Tier, len(l.Tiers))
 	for name, limits := range l.Tiers {
-		u := t.usageOf(name)
+		u := s.usageOf(name)
 		tiers[name] = jsapi.Tier{Memory: u.Memory, Storage: u.Storage, Consumers: u.Consumers, Limits: limits}
 	}
 	return tiers
 }
 
 // scope is what the rules for streams have to know about the account.
-func (t *tenant) scope(pedantic bool) *jsapi.StreamScope {
+func (s *Service) scope(pedantic bool) *jsapi.StreamScope {
 	return &jsapi.StreamScope{
-		Pedantic: pedantic, Clustered: t.engine.cluster != nil, Beside: t.engine.neighbour.Load() != nil, Limits: t.limits.Load(), DuplicatesMax: t.engine.limits.Load().Duplicates,
+		Pedantic: pedantic, Clustered: s.Env.Net != nil, Beside: s.Env.Neighbour.Load() != nil, Limits: s.Limits(), DuplicatesMax: s.Env.Quota.Limits().Duplicates,
 		Others: func(yield func(*jsapi.StreamConfig) bool) {
-			for _, c := range t.configs() {
+			for _, a := range s.streams() {
+				c := a.Config
 				if !yield(c) {
 					return
 				}
@@ -316,18 +320,18 @@ func (t *tenant) scope(pedantic bool) *jsapi.StreamScope {
 
 // audit publishes the request and its response, if a client subscribes to that.
 func (r *request) audit(response []byte) {
-	t := r.tenant
+	t := r.svc
 	if !t.listens(jsapi.SubjectAPIAudit) {
 		return
 	}
 	a := jsapi.APIAudit{
-		Event: newEvent(jsapi.TypeAPIAudit), Server: t.engine.o.Server, Subject: r.msg.Subject,
-		Request: string(r.msg.Payload), Response: string(response), Domain: t.engine.o.Domain,
+		Event: newEvent(jsapi.TypeAPIAudit), Server: t.Env.Server, Subject: r.msg.Subject,
+		Request: string(r.msg.Payload), Response: string(response), Domain: t.Env.Domain,
 	}
 	if from, ok := r.who.(broker.Requestor); ok {
 		a.Client = json.RawMessage(from.RequestInfo(nil, broker.Full, ""))
 	}
-	t.client.Publish(jsapi.SubjectAPIAudit, "", nil, marshal(&a))
+	t.Client.Publish(jsapi.SubjectAPIAudit, "", nil, jsapi.Encode(&a))
 }
 
 func newEvent(kind string) jsapi.Event {

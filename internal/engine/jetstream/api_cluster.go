@@ -10,25 +10,32 @@ import (
 	"strings"
 	"time"
 
+	"dunlin/internal/base/task"
 	"dunlin/internal/engine/consensus"
 	"dunlin/internal/proto/jsapi"
 )
 
+// clusterRequest is a call about the servers of a cluster.
+type clusterRequest struct {
+	*request
+	g *Group
+}
+
 // clusterCalls are about the servers of a cluster.
-var clusterCalls = map[jsapi.Call]func(*request, *Group){
-	jsapi.StreamStepDown:          (*request).stepDownStream,
-	jsapi.ConsumerStepDown:        (*request).stepDownConsumer,
-	jsapi.StreamPeerRemove:        (*request).removePeer,
-	jsapi.StreamPeerEvacuate:      (*request).removePeer,
-	jsapi.StreamCancelMove:        (*request).cancelMove,
-	jsapi.ConsumerPeerRemove:      (*request).refuseConsumerMove,
-	jsapi.ConsumerPeerEvacuate:    (*request).refuseConsumerMove,
-	jsapi.MetaStepDown:            (*request).stepDownMeta,
-	jsapi.MetaRescueCall:          (*request).rescueMeta,
-	jsapi.ServerRemove:            (*request).removeServer,
-	jsapi.ServerEvacuate:          (*request).evacuateServer,
-	jsapi.AccountStreamMove:       (*request).moveStream,
-	jsapi.AccountStreamCancelMove: (*request).cancelMove,
+var clusterCalls = map[jsapi.Call]func(clusterRequest){
+	jsapi.StreamStepDown:          clusterRequest.stepDownStream,
+	jsapi.ConsumerStepDown:        clusterRequest.stepDownConsumer,
+	jsapi.StreamPeerRemove:        clusterRequest.removePeer,
+	jsapi.StreamPeerEvacuate:      clusterRequest.removePeer,
+	jsapi.StreamCancelMove:        clusterRequest.cancelMove,
+	jsapi.ConsumerPeerRemove:      clusterRequest.refuseConsumerMove,
+	jsapi.ConsumerPeerEvacuate:    clusterRequest.refuseConsumerMove,
+	jsapi.MetaStepDown:            clusterRequest.stepDownMeta,
+	jsapi.MetaRescueCall:          clusterRequest.rescueMeta,
+	jsapi.ServerRemove:            clusterRequest.removeServer,
+	jsapi.ServerEvacuate:          clusterRequest.evacuateServer,
+	jsapi.AccountStreamMove:       clusterRequest.moveStream,
+	jsapi.AccountStreamCancelMove: clusterRequest.cancelMove,
 }
 
 // forSystem are the calls that only the system account may make.
@@ -55,28 +62,28 @@ func noPeers(format string, args ...any) *jsapi.Error {
 
 // successor returns a function that makes another member lead a group that this server leads: one that the client
 // prefers, if it names any.
-func (e *Engine) successor(log *consensus.Log, servers map[consensus.Node]consensus.Node, prefer *jsapi.Placement) (handOver func(), refused *jsapi.Error) {
+func (r clusterRequest) successor(log *consensus.Log, servers map[consensus.Node]consensus.Node, prefer *jsapi.Placement) (handOver func(), refused *jsapi.Error) {
 	if prefer == nil || prefer.Preferred == "" && prefer.Cluster == "" && len(prefer.Tags) == 0 {
 		return log.HandOver, nil
 	}
 	next, known := consensus.Node(0), false
 	status := log.Status()
-	for _, r := range status.Replicas {
-		node, ok := servers[r.Replica]
+	for _, other := range status.Replicas {
+		node, ok := servers[other.Replica]
 		if !ok {
-			node = r.Replica
+			node = other.Replica
 		}
-		if name := e.serverName(node); prefer.Preferred != "" && name != prefer.Preferred {
+		if name := r.svc.Env.Net.serverName(node); prefer.Preferred != "" && name != prefer.Preferred {
 			continue
-		} else if node == e.cluster.self {
+		} else if node == r.svc.Env.Net.Self {
 			if prefer.Preferred != "" {
 				return nil, noPeers("preferred server %q is already leader", name)
 			}
 			continue
 		}
 		known = true
-		if !r.Learner && current(r) && e.up(node) && e.group().Matches(node, prefer) {
-			next = r.Replica
+		if !other.Learner && current(other) && r.svc.Env.Net.up(node) && r.g.Placer.Matches(node, prefer) {
+			next = other.Replica
 		}
 	}
 	switch {
@@ -89,30 +96,30 @@ func (e *Engine) successor(log *consensus.Log, servers map[consensus.Node]consen
 }
 
 // Matches reports whether a server is in the required cluster and has the required tags.
-func (g *Group) Matches(node consensus.Node, p *jsapi.Placement) bool {
-	s := g.Server(node)
+func (pl *Placer) Matches(node consensus.Node, p *jsapi.Placement) bool {
+	s := pl.g.Server(node)
 	return s != nil && (p.Cluster == "" || p.Cluster == s.Cluster) && !slices.ContainsFunc(p.Tags, func(tag string) bool {
 		return !slices.ContainsFunc(s.Tags, func(t string) bool { return strings.EqualFold(t, tag) })
 	})
 }
 
-func (r *request) stepDownStream(*Group) {
+func (r clusterRequest) stepDownStream() {
 	var q jsapi.StepDownRequest
 	if p := r.partition(); p != nil && r.decodeOptional(&q) {
-		r.on(p, func() { r.stepDown(p, q.Placement) })
+		r.on(p, func(h Handle) { r.stepDown(h, q.Placement) })
 	}
 }
 
 // stepDown makes another server lead the stream. Before that, it records what the consumers have delivered. It runs in
 // the loop.
-func (r *request) stepDown(p *Partition, prefer *jsapi.Placement) {
-	if log := p.log.Load(); log != nil {
-		handOver, err := p.engine.successor(log, p.assignment.Load().Locations(), prefer)
+func (r clusterRequest) stepDown(h Handle, prefer *jsapi.Placement) {
+	if log := r.loop.Log(); log != nil {
+		handOver, err := r.successor(log, r.loop.Assignment().Locations(), prefer)
 		if err != nil {
 			r.fail(err)
 			return
 		}
-		p.leader.handOver(handOver)
+		h.StepDown(handOver)
 	}
 	r.success()
 }
@@ -122,27 +129,28 @@ func (r *request) stepDown(p *Partition, prefer *jsapi.Placement) {
 const consumerMoves = 10 * time.Second
 
 // stepDownConsumer moves the leader of the consumer's stream, because it also leads the consumer.
-func (r *request) stepDownConsumer(*Group) {
+func (r clusterRequest) stepDownConsumer() {
 	var q jsapi.StepDownRequest
 	if !r.decodeOptional(&q) {
 		return
 	}
-	r.withConsumer(func(p *Partition, _ *Consumer) {
-		led := time.Unix(0, p.ledSince.Load())
-		if time.Since(led) < consumerMoves && led.Sub(p.assignment.Load().Created) > consumerMoves {
-			r.fail(noPeers("consumers have the leader of their stream, and that of %q has just changed", p.name))
+	r.withConsumer(func(h Handle, _ *Consumer) {
+		p := r.loop
+		led := time.Unix(0, p.LedSince())
+		if time.Since(led) < consumerMoves && led.Sub(p.Assignment().Created) > consumerMoves {
+			r.fail(noPeers("consumers have the leader of their stream, and that of %q has just changed", p.Name))
 			return
 		}
-		r.stepDown(p, q.Placement)
+		r.stepDown(h, q.Placement)
 	})
 }
 
-func (r *request) stepDownMeta(g *Group) {
+func (r clusterRequest) stepDownMeta() {
 	var q jsapi.StepDownRequest
 	if !r.decodeOptional(&q) {
 		return
 	}
-	handOver, err := g.engine.successor(g.log, nil, q.Placement)
+	handOver, err := r.successor(r.g.Log(), nil, q.Placement)
 	if err != nil {
 		r.fail(err)
 		return
@@ -152,16 +160,16 @@ func (r *request) stepDownMeta(g *Group) {
 }
 
 // assignment returns the stream that the request is about.
-func (r *request) assignment(g *Group) *Assignment {
-	account := r.tenant.account.Name
+func (r clusterRequest) assignment() *Assignment {
+	account := r.svc.Account.Name
 	if r.to.Account != "" {
 		account = r.to.Account
-		if !g.engine.Serves(account) {
+		if !r.svc.Env.Serves(account) {
 			r.fail(jsapi.ErrNoAccount)
 			return nil
 		}
 	}
-	a := g.Lookup(account, r.to.Stream)
+	a := r.g.Lookup(account, r.to.Stream)
 	if a == nil {
 		r.fail(jsapi.ErrStreamNotFound)
 	}
@@ -169,9 +177,9 @@ func (r *request) assignment(g *Group) *Assignment {
 }
 
 // peer returns the server with a name, if it has a replica of the stream.
-func (e *Engine) peer(a *Assignment, name string) (consensus.Node, bool) {
+func (r clusterRequest) peer(a *Assignment, name string) (consensus.Node, bool) {
 	for _, c := range a.Replicas {
-		if e.serverName(c.Server) == name || peerID(c.Server) == name {
+		if r.svc.Env.Net.serverName(c.Server) == name || peerID(c.Server) == name {
 			return c.Server, true
 		}
 	}
@@ -179,9 +187,9 @@ func (e *Engine) peer(a *Assignment, name string) (consensus.Node, bool) {
 }
 
 // removePeer moves a stream away from a server.
-func (r *request) removePeer(g *Group) {
+func (r clusterRequest) removePeer() {
 	var q jsapi.PeerRequest
-	old := r.assignment(g)
+	old := r.assignment()
 	if old == nil || !r.decodeOptional(&q) {
 		return
 	}
@@ -189,12 +197,12 @@ func (r *request) removePeer(g *Group) {
 		r.fail(jsapi.ErrBadRequest)
 		return
 	}
-	r.place(g, old, func(old *Assignment) (*Assignment, *jsapi.Error) {
-		leave, ok := g.engine.peer(old, q.Peer)
+	r.place(old, func(old *Assignment) (*Assignment, *jsapi.Error) {
+		leave, ok := r.peer(old, q.Peer)
 		if !ok {
 			return nil, jsapi.ErrClusterPeerNotMember
 		}
-		next, err := g.engine.relocate(old, old.Config, leave)
+		next, err := r.g.Placer.relocate(old, old.Config, leave)
 		if err != nil {
 			return nil, jsapi.ErrPeerRemap
 		}
@@ -203,8 +211,8 @@ func (r *request) removePeer(g *Group) {
 }
 
 // place gives a stream new replicas.
-func (r *request) place(g *Group, old *Assignment, how func(old *Assignment) (*Assignment, *jsapi.Error), then func(next *Assignment)) {
-	next, err := g.Revise(old, how)
+func (r clusterRequest) place(old *Assignment, how func(old *Assignment) (*Assignment, *jsapi.Error), then func(next *Assignment)) {
+	next, err := r.g.Revise(old, how)
 	if err != nil {
 		r.fail(refusalOf(err, jsapi.ErrStreamUpdate))
 		return
@@ -220,7 +228,7 @@ func (g *Group) Revise(old *Assignment, how func(old *Assignment) (*Assignment, 
 		if refused != nil {
 			return nil, refused
 		}
-		err := g.Propose(g.engine.tasks.Context(), &Command{Stream: next})
+		err := g.Propose(g.member.Tasks.Context(), &Command{Stream: next})
 		now := g.Stream(old.ID)
 		if !errors.Is(err, ErrRevision) || now == nil || now.Deleted || now.Revision == old.Revision {
 			return next, err
@@ -230,33 +238,33 @@ func (g *Group) Revise(old *Assignment, how func(old *Assignment) (*Assignment, 
 }
 
 // relocate chooses new replicas for a stream that has to leave servers, or whose requirements have changed.
-func (e *Engine) relocate(old *Assignment, config *jsapi.StreamConfig, leave ...consensus.Node) (*Assignment, *jsapi.Error) {
+func (pl *Placer) relocate(old *Assignment, config *jsapi.StreamConfig, leave ...consensus.Node) (*Assignment, *jsapi.Error) {
 	next := *old
 	next.Config, next.Revision = config, old.Revision+1
-	if err := e.replace(&next, old, leave...); err != nil {
+	if err := pl.chooseReplicas(&next, old, leave...); err != nil {
 		return nil, err
 	}
 	return &next, nil
 }
 
 // refuseConsumerMove answers requests that only make sense for consumers with their own replicas.
-func (r *request) refuseConsumerMove(*Group) {
-	r.withConsumer(func(*Partition, *Consumer) { r.fail(jsapi.ErrPeerRemap) })
+func (r clusterRequest) refuseConsumerMove() {
+	r.withConsumer(func(Handle, *Consumer) { r.fail(jsapi.ErrPeerRemap) })
 }
 
-func (r *request) moveStream(g *Group) {
+func (r clusterRequest) moveStream() {
 	var q jsapi.StreamMoveRequest
-	old := r.assignment(g)
+	old := r.assignment()
 	if old == nil || !r.decodeOptional(&q) {
 		return
 	}
-	r.place(g, old, func(old *Assignment) (*Assignment, *jsapi.Error) {
+	r.place(old, func(old *Assignment) (*Assignment, *jsapi.Error) {
 		if old.Move != nil {
 			return nil, jsapi.ErrStreamMoveInProgress
 		}
 		var leave []consensus.Node
 		if q.Server != "" {
-			node, ok := g.engine.peer(old, q.Server)
+			node, ok := r.peer(old, q.Server)
 			if !ok {
 				return nil, jsapi.ErrClusterPeerNotMember
 			}
@@ -266,17 +274,17 @@ func (r *request) moveStream(g *Group) {
 		if q.Cluster != "" || len(q.Tags) > 0 {
 			config.Placement = &jsapi.Placement{Cluster: q.Cluster, Tags: q.Tags}
 		}
-		return g.engine.relocate(old, &config, leave...)
+		return r.g.Placer.relocate(old, &config, leave...)
 	}, r.answerMoved)
 }
 
 // cancelMove returns a stream to where it was.
-func (r *request) cancelMove(g *Group) {
-	old := r.assignment(g)
+func (r clusterRequest) cancelMove() {
+	old := r.assignment()
 	if old == nil {
 		return
 	}
-	r.place(g, old, func(old *Assignment) (*Assignment, *jsapi.Error) {
+	r.place(old, func(old *Assignment) (*Assignment, *jsapi.Error) {
 		if old.Move == nil {
 			return nil, jsapi.ErrStreamReconfigureNotInProgress
 		}
@@ -293,13 +301,9 @@ func (r *request) cancelMove(g *Group) {
 }
 
 // answerMoved responds with the info from the stream's leader.
-func (r *request) answerMoved(a *Assignment) {
+func (r clusterRequest) answerMoved(a *Assignment) {
 	r.later(func(ctx context.Context) {
-		engine := r.tenant.engine
-		engine.mu.RLock()
-		t := engine.tenants[a.Account]
-		engine.mu.RUnlock()
-		infos, _ := t.streamInfos(ctx, []string{a.Config.Name})
+		infos, _ := r.svc.api.streamInfos(ctx, a.Account, []string{a.Config.Name})
 		if i := infos[a.Config.Name]; i != nil {
 			r.answer(&jsapi.StreamResponse{Response: r.head(nil), StreamInfo: i})
 			return
@@ -315,7 +319,7 @@ func (g *Group) FindServer(q *jsapi.ServerPeerRequest, up bool) (found *Server) 
 		switch {
 		case q.Peer != "" && peerID(s.Node) == q.Peer:
 			return s
-		case q.Peer == "" && s.Name == q.Server && (found == nil || g.engine.up(s.Node) == up):
+		case q.Peer == "" && s.Name == q.Server && (found == nil || g.net.up(s.Node) == up):
 			found = s
 		}
 	}
@@ -323,13 +327,13 @@ func (g *Group) FindServer(q *jsapi.ServerPeerRequest, up bool) (found *Server) 
 }
 
 // server returns the server that a request is about.
-func (r *request) server(g *Group, up bool) *Server {
+func (r clusterRequest) server(up bool) *Server {
 	var q jsapi.ServerPeerRequest
 	if err := json.Unmarshal(r.msg.Payload, &q); err != nil || q.Server == "" && q.Peer == "" {
 		r.fail(jsapi.ErrBadRequest)
 		return nil
 	}
-	s := g.FindServer(&q, up)
+	s := r.g.FindServer(&q, up)
 	if s == nil {
 		r.fail(jsapi.ErrClusterServerNotMember)
 	}
@@ -337,34 +341,34 @@ func (r *request) server(g *Group, up bool) *Server {
 }
 
 // removeServer removes a server that will never come back. Its streams get replicas on other servers, if there is room.
-func (r *request) removeServer(g *Group) {
-	s := r.server(g, false)
+func (r clusterRequest) removeServer() {
+	s := r.server(false)
 	if s == nil {
 		return
 	}
-	if risk := g.RemovalRisk(s.Node); risk != "" && !g.ConfirmRemoval(s.Node) {
+	if risk := r.g.Losses.RemovalRisk(s.Node); risk != "" && !r.g.Losses.ConfirmRemoval(s.Node) {
 		r.fail(noPeers("%s", risk))
 		return
 	}
-	id := g.engine.publicID(s.Node)
-	if err := g.Propose(g.engine.tasks.Context(), &Command{Remove: s.Node}); err != nil {
+	id := r.svc.Env.Net.publicID(s.Node)
+	if err := r.g.Propose(r.svc.Env.Tasks.Context(), &Command{Remove: s.Node}); err != nil {
 		r.fail(refusalOf(err, jsapi.ErrClusterNotAvail))
 		return
 	}
-	g.engine.evacuate(g, s.Node)
-	r.tenant.client.Publish(jsapi.SubjectServerRemoved, "", nil, marshal(&jsapi.ServerEvent{
-		Event: newEvent(jsapi.TypeServerRemoved), Server: s.Name, ServerID: id, Cluster: s.Cluster, Domain: g.engine.o.Domain,
+	r.g.Placer.evacuate(s.Node)
+	r.svc.Client.Publish(jsapi.SubjectServerRemoved, "", nil, jsapi.Encode(&jsapi.ServerEvent{
+		Event: newEvent(jsapi.TypeServerRemoved), Server: s.Name, ServerID: id, Cluster: s.Cluster, Domain: r.svc.Env.Domain,
 	}))
 	r.success()
 }
 
 // evacuateServer moves all streams away from a server that stays in the cluster.
-func (r *request) evacuateServer(g *Group) {
-	s := r.server(g, true)
+func (r clusterRequest) evacuateServer() {
+	s := r.server(true)
 	if s == nil {
 		return
 	}
-	if g.engine.evacuate(g, s.Node) > 0 {
+	if r.g.Placer.evacuate(s.Node) > 0 {
 		r.fail(jsapi.ErrPeerRemap)
 		return
 	}
@@ -373,21 +377,41 @@ func (r *request) evacuateServer(g *Group) {
 
 // evacuate moves the replicas on a server to other servers. It returns how many have to stay because no other server is
 // available.
-func (e *Engine) evacuate(g *Group, node consensus.Node) (left int) {
-	for _, old := range g.Streams() {
+func (pl *Placer) evacuate(node consensus.Node) (left int) {
+	for _, old := range pl.g.Streams() {
 		if !slices.ContainsFunc(old.Replicas, func(c ReplicaRef) bool { return c.Server == node }) {
 			continue
 		}
-		if !e.up(node) && !slices.ContainsFunc(slices.Concat(old.Replicas, old.Leaving), func(c ReplicaRef) bool { return c.Server != node }) {
+		if !pl.g.net.up(node) && !slices.ContainsFunc(slices.Concat(old.Replicas, old.Leaving), func(c ReplicaRef) bool { return c.Server != node }) {
 			left++ // there is no other replica to copy
 			continue
 		}
-		_, err := g.Revise(old, func(old *Assignment) (*Assignment, *jsapi.Error) { return e.relocate(old, old.Config, node) })
+		_, err := pl.g.Revise(old, func(old *Assignment) (*Assignment, *jsapi.Error) { return pl.relocate(old, old.Config, node) })
 		if err != nil && !errors.Is(err, ErrDeleted) {
 			left++
 		}
 	}
 	return left
+}
+
+// maintain restores the number of replicas of all streams, while this server is the meta leader.
+func (pl *Placer) maintain(ctx context.Context) {
+	for task.Sleep(ctx, restoreEvery) {
+		if pl.g.IsLeader() {
+			pl.restoreReplicaCounts()
+		}
+	}
+}
+
+// restoreEvery is how often the meta leader looks for streams that lack replicas.
+const restoreEvery = time.Second
+
+// PlaceNew chooses the servers for a new stream, preferably in the cluster near.
+func (pl *Placer) PlaceNew(a *Assignment, near string) (err *jsapi.Error) {
+	if a.Replicas, err = pl.placeNear(near, a.Config, nil, 0); len(a.Replicas) > 1 {
+		a.InitialVoters = a.Replicas
+	}
+	return err
 }
 
 // Streams are the streams of all accounts.

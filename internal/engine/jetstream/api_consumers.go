@@ -9,16 +9,13 @@ import (
 	"time"
 
 	"dunlin/internal/core/account"
-	"dunlin/internal/core/consumer"
-	"dunlin/internal/core/stream"
 	"dunlin/internal/engine/archive"
-	"dunlin/internal/engine/replica"
 	"dunlin/internal/proto/jsapi"
 	"dunlin/internal/proto/wire"
 )
 
 func (r *request) createConsumer() {
-	p := r.tenant.partition([]byte(r.to.Stream))
+	p := r.svc.Partition([]byte(r.to.Stream))
 	var q jsapi.CreateConsumerRequest
 	if !r.decode(&q) {
 		return
@@ -36,7 +33,7 @@ func (r *request) createConsumer() {
 		q.Config.Name = newID()[:8]
 	}
 	barred := q.Config.Push() && !r.mayDeliver(q.Config.DeliverSubject)
-	r.on(p, func() { r.inTurn(p, q.Config.Name, func() { r.setConsumer(p, &q, unnamed, barred) }) })
+	r.on(p, func(h Handle) { h.InTurn(q.Config.Name, func() { r.setConsumer(h, &q, unnamed, barred) }, r.fail) })
 }
 
 // requester is a connection with known permissions: a client of this server.
@@ -53,7 +50,7 @@ func (r *request) mayDeliver(to string) bool {
 	if from, ok := r.who.(requester); ok {
 		acc, publish, subscribe := from.Rights(to)
 		switch {
-		case acc != r.tenant.account:
+		case acc != r.svc.Account:
 		case publish:
 			return true
 		case !subscribe:
@@ -65,24 +62,24 @@ func (r *request) mayDeliver(to string) bool {
 			return true // even if a stream stores everything
 		}
 	}
-	return !strings.HasPrefix(to, "$JS.") && len(r.tenant.matching(to)) == 0
+	return !strings.HasPrefix(to, "$JS.") && len(r.svc.matching(to)) == 0
 }
 
 // setConsumer creates or changes a consumer. barred: the client may not direct deliveries to the requested subject,
 // unless they already go there. It runs in the loop.
-func (r *request) setConsumer(p *Partition, q *jsapi.CreateConsumerRequest, unnamed, barred bool) {
+func (r *request) setConsumer(h Handle, q *jsapi.CreateConsumerRequest, unnamed, barred bool) {
 	c := &q.Config
-	identity := jsapi.Identity(p.assignment.Load().Created)
+	identity := jsapi.Identity(r.loop.Assignment().Created)
 	if want := wire.Field(r.msg.Header, jsapi.HdrStreamIdentity); len(want) > 0 && string(want) != identity {
 		r.fail(jsapi.ErrConsumerStreamIdentityMismatch.With(identity))
 		return
 	}
 	if c.Direct && c.Sourcing {
-		r.adaptForSourcing(p, c)
+		adaptForSourcing(h.Config(), c)
 	}
-	old := p.leader.consumer(c.Name)
+	old := h.Consumer(c.Name)
 	again := old != nil && c.Sourcing && c.Durable != "" // a copying stream continues on another subject
-	scope := p.consumerScope(q.Pedantic)
+	scope := h.consumerScope(q.Pedantic)
 	var refused *jsapi.Error
 	switch {
 	case again:
@@ -96,7 +93,7 @@ func (r *request) setConsumer(p *Partition, q *jsapi.CreateConsumerRequest, unna
 	case q.Action == jsapi.CreateOnly:
 		refused = jsapi.CheckConsumerAgain(c, old.Saved.Config, scope)
 	default:
-		scope.Bound = old.bound
+		scope.Bound = old.Bound()
 		refused = jsapi.CheckConsumerUpdate(c, old.Saved.Config, scope)
 	}
 	if refused == nil && barred && (old == nil || old.Saved.Config.DeliverSubject != c.DeliverSubject) {
@@ -105,42 +102,20 @@ func (r *request) setConsumer(p *Partition, q *jsapi.CreateConsumerRequest, unna
 	if refused == nil {
 		refused = r.checkConsumerDeadLetter(c, old)
 	}
-	if refused != nil {
+	switch {
+	case refused != nil:
 		r.fail(refused)
-		return
+	case old != nil && jsapi.SameConsumer(c, old.Saved.Config):
+		r.answerConsumer(old)
+	default:
+		h.PutConsumer(c, unnamed, again, r.answerConsumer, r.fail)
 	}
-	saved := replica.SavedConsumer{Created: time.Now().UTC(), Unnamed: unnamed, Config: c}
-	if old != nil {
-		if saved.Created = old.Saved.Created; jsapi.SameConsumer(c, old.Saved.Config) {
-			r.answerConsumer(old)
-			return
-		}
-	}
-	command := replica.AppendSet(replica.ConsumerCommand(p.now()), c.Name, &saved)
-	if again {
-		command = replica.AppendState(command, c.Name, consumer.AppendReset(nil, old.State.Floor.Stream+1))
-	}
-	r.changeConsumer(p, c, command, func(stream.Result) {
-		made := p.leader.consumer(c.Name)
-		if made == nil {
-			r.fail(jsapi.ErrConsumerNotFound) // the next command deleted it
-			return
-		}
-		if old == nil {
-			p.tenant.adviseConsumer("create", made)
-			if until := c.PauseUntil; until != nil && until.After(time.Now()) {
-				made.advisePause(true, *until)
-			}
-		}
-		r.answerConsumer(made)
-		p.out.pub.FlushAll() // the client prepares while its first messages are on their way
-	})
 }
 
 // adaptForSourcing adapts a consumer for another stream that copies this one. If messages are kept until they are
 // acknowledged, the copying stream has to acknowledge them, otherwise those that it has not received yet would be lost.
-func (r *request) adaptForSourcing(p *Partition, c *jsapi.ConsumerConfig) {
-	if p.replica.Machine.Config().Retention == jsapi.RetainLimits {
+func adaptForSourcing(origin *jsapi.StreamConfig, c *jsapi.ConsumerConfig) {
+	if origin.Retention == jsapi.RetainLimits {
 		c.Name += "-" + newID()[:8] // the previous one may still exist
 		return
 	}
@@ -149,32 +124,33 @@ func (r *request) adaptForSourcing(p *Partition, c *jsapi.ConsumerConfig) {
 }
 
 func (r *request) answerConsumer(c *Consumer) {
-	r.identify(c.p)
+	r.identify()
 	r.answer(&jsapi.ConsumerResponse{Response: r.head(nil), ConsumerInfo: c.info(true)})
 }
 
 // identify adds the identity of the stream to the response, if the request asks for it.
-func (r *request) identify(p *Partition) {
+func (r *request) identify() {
 	if bytes.Contains(r.msg.Header, []byte(jsapi.HdrStreamIdentity)) {
-		r.header = append(appendField([]byte("NATS/1.0\r\n"), jsapi.HdrStreamIdentity, jsapi.Identity(p.assignment.Load().Created)), "\r\n"...)
+		r.header = fmt.Appendf(nil, "NATS/1.0\r\n%s: %s\r\n\r\n", jsapi.HdrStreamIdentity, jsapi.Identity(r.loop.Assignment().Created))
 	}
 }
 
-func (t *tenant) adviseConsumer(action string, c *Consumer) {
+func (t *Tenant) adviseConsumer(action string, c *Consumer) {
 	prefix := jsapi.SubjectConsumerCreated
 	if action == "delete" {
 		prefix = jsapi.SubjectConsumerDeleted
 	}
-	t.client.Publish(prefix+c.p.name+"."+c.Name, "", nil, marshal(&jsapi.ConsumerActionEvent{
-		Event: newEvent(jsapi.TypeConsumerAction), Stream: c.p.name, Consumer: c.Name, Action: action, Domain: t.engine.o.Domain,
+	t.Client.Publish(prefix+c.p.Name+"."+c.Name, "", nil, jsapi.Encode(&jsapi.ConsumerActionEvent{
+		Event: newEvent(jsapi.TypeConsumerAction), Stream: c.p.Name, Consumer: c.Name, Action: action, Domain: t.Env.Domain,
 	}))
 }
 
 // consumerScope is what the rules for consumers have to know about the stream.
-func (p *Partition) consumerScope(pedantic bool) *jsapi.ConsumerScope {
-	l, limits := p.engine.limits.Load(), p.tenant.limits.Load().For(p.replica.Machine.Config().Replicas)
+func (h Handle) consumerScope(pedantic bool) *jsapi.ConsumerScope {
+	p := h.p
+	l, limits := p.env.Quota.Limits(), p.Tenant.Limits().For(p.replica.Machine.Config().Replicas)
 	scope := &jsapi.ConsumerScope{
-		Pedantic: pedantic, Clustered: p.engine.cluster != nil, Stream: p.replica.Machine.Config(),
+		Pedantic: pedantic, Clustered: p.env.Net != nil, Stream: p.replica.Machine.Config(),
 		AckPendingMax: l.AckPending, RequestBatchMax: l.RequestBatch, ConsumersUsual: l.Consumers,
 		Others: func(yield func(*jsapi.ConsumerConfig) bool) {
 			for _, c := range p.replica.Consumers.ByName {
@@ -202,11 +178,11 @@ func (p *Partition) consumerScope(pedantic bool) *jsapi.ConsumerScope {
 func (c *Consumer) info(answers bool) *jsapi.ConsumerInfo {
 	p := c.p
 	config := c.Saved.Config.FitTo(p.replica.Machine.Config())
-	i := &jsapi.ConsumerInfo{Stream: p.name, Name: c.Name, Created: c.Saved.Created, Cluster: p.consumerClusterInfo(config), Time: time.Now().UTC()}
-	c.dispatch.Keep(p.tenant.listens)
+	i := &jsapi.ConsumerInfo{Stream: p.Name, Name: c.Name, Created: c.Saved.Created, Cluster: p.consumerClusterInfo(config), Time: time.Now().UTC()}
+	c.dispatch.Keep(p.Tenant.listens)
 	c.dispatch.Info(p.now(), p.replica.Store, i)
 	if answers {
-		config.Metadata = jsapi.AnswerMetadata(config.Metadata, p.engine.o.Version)
+		config.Metadata = jsapi.AnswerMetadata(config.Metadata, p.env.Version)
 	}
 	if c.Saved.Unnamed {
 		config.Name = ""
@@ -219,7 +195,7 @@ func (r *request) consumerInfo() {
 	if !r.empty() {
 		return
 	}
-	r.withConsumer(func(_ *Partition, c *Consumer) {
+	r.withConsumer(func(_ Handle, c *Consumer) {
 		r.answer(&jsapi.ConsumerResponse{Response: r.head(nil), ConsumerInfo: c.info(true)})
 	})
 }
@@ -237,9 +213,9 @@ func (r *request) consumerNames() {
 	if p == nil || !r.decode(&q) {
 		return
 	}
-	r.on(p, func() {
+	r.on(p, func(h Handle) {
 		var names []string
-		for _, c := range p.leader.visible() {
+		for _, c := range h.Consumers() {
 			names = append(names, c.Name)
 		}
 		names, page := jsapi.PageOf(names, q.Offset, jsapi.NamesPageMax)
@@ -253,8 +229,8 @@ func (r *request) listConsumers() {
 	if p == nil || !r.decode(&q) {
 		return
 	}
-	r.on(p, func() {
-		list, page := jsapi.PageOf(p.leader.visible(), q.Offset, jsapi.ListPageMax)
+	r.on(p, func(h Handle) {
+		list, page := jsapi.PageOf(h.Consumers(), q.Offset, jsapi.ListPageMax)
 		answer := &jsapi.ConsumerListResponse{Response: r.head(nil), Page: page, Consumers: []*jsapi.ConsumerInfo{}}
 		for _, c := range list {
 			answer.Consumers = append(answer.Consumers, c.info(false))
@@ -264,15 +240,9 @@ func (r *request) listConsumers() {
 }
 
 func (r *request) deleteConsumer() {
-	if !r.empty() {
-		return
+	if r.empty() {
+		r.withConsumer(func(_ Handle, c *Consumer) { c.Delete(r.success, r.fail) })
 	}
-	r.withConsumer(func(p *Partition, c *Consumer) {
-		r.changeConsumer(p, c.Saved.Config, replica.AppendDelete(replica.ConsumerCommand(p.now()), c.Name), func(stream.Result) {
-			p.tenant.adviseConsumer("delete", c)
-			r.answer(&jsapi.Done{Response: r.head(nil), Success: true})
-		})
-	})
 }
 
 func (r *request) pauseConsumer() {
@@ -280,31 +250,18 @@ func (r *request) pauseConsumer() {
 	if !r.decode(&q) {
 		return
 	}
-	r.withConsumer(func(p *Partition, c *Consumer) {
-		now, until := p.now(), int64(0)
-		if !q.PauseUntil.IsZero() {
-			until = jsapi.Nanos(q.PauseUntil)
-		}
-		command := replica.AppendState(replica.ConsumerCommand(now), c.Name, consumer.AppendPause(nil, until))
-		before := c.State.PausedUntil
-		r.changeConsumer(p, c.Saved.Config, command, func(stream.Result) {
-			answer := &jsapi.PauseResponse{Response: r.head(nil), Paused: until > now, PauseUntil: q.PauseUntil.UTC()}
-			if until > now {
-				answer.PauseRemaining = time.Duration(until - now)
-			}
-			r.answer(answer)
-			if until != before {
-				c.advisePause(until > now, answer.PauseUntil)
-			}
-		})
+	r.withConsumer(func(_ Handle, c *Consumer) {
+		c.Pause(q.PauseUntil, func(remaining time.Duration) {
+			r.answer(&jsapi.PauseResponse{Response: r.head(nil), Paused: remaining > 0, PauseUntil: q.PauseUntil.UTC(), PauseRemaining: remaining})
+		}, r.fail)
 	})
 }
 
 // advisePause publishes that the consumer has been paused or resumed.
 func (c *Consumer) advisePause(paused bool, until time.Time) {
 	p := c.p
-	p.tenant.client.Publish(jsapi.SubjectConsumerPause+p.name+"."+c.Name, "", nil, marshal(&jsapi.ConsumerPause{
-		Event: newEvent(jsapi.TypeConsumerPause), Stream: p.name, Consumer: c.Name, Paused: paused, PauseUntil: until, Domain: p.engine.o.Domain,
+	p.Tenant.Client.Publish(jsapi.SubjectConsumerPause+p.Name+"."+c.Name, "", nil, jsapi.Encode(&jsapi.ConsumerPause{
+		Event: newEvent(jsapi.TypeConsumerPause), Stream: p.Name, Consumer: c.Name, Paused: paused, PauseUntil: until, Domain: p.env.Domain,
 	}))
 }
 
@@ -314,7 +271,7 @@ func (r *request) unpinConsumer() {
 		r.fail(jsapi.ErrInvalidJSON.With(err))
 		return
 	}
-	r.withConsumer(func(p *Partition, c *Consumer) {
+	r.withConsumer(func(_ Handle, c *Consumer) {
 		switch config := c.Saved.Config; {
 		case q.Group == "":
 			r.fail(jsapi.ErrInvalidJSON.With("consumer group not specified"))
@@ -323,8 +280,7 @@ func (r *request) unpinConsumer() {
 		case config.PriorityPolicy != jsapi.PriorityPinned:
 			r.answer(r.head(nil)) // it never had a pinned client
 		default:
-			c.dispatch.Unpin("admin", (*outlet)(c))
-			c.wake()
+			c.Unpin()
 			r.answer(r.head(nil))
 		}
 	})
@@ -336,34 +292,14 @@ func (r *request) resetConsumer() {
 		r.fail(err)
 		return
 	}
-	r.withConsumer(func(p *Partition, c *Consumer) {
-		if q.Positions != nil {
-			r.resumeAt(p, c, q.Positions)
-			return
-		}
-		seq, refused := c.State.Resets(c.Saved.Config, p.replica.Store, q.Seq)
-		if refused != nil {
-			r.fail(refused)
-			return
-		}
-		// The latest acknowledgements go into the log first. Otherwise their messages would stay in a work queue.
-		p.leader.reportNow(p.now())
-		if q.Seq == 0 && p.leader.delayed.command == nil {
-			seq = max(seq, c.dispatch.AckFloor()+1)
-		}
-		command := replica.AppendState(replica.ConsumerCommand(p.now()), c.Name, consumer.AppendReset(nil, seq))
-		r.changeConsumer(p, c.Saved.Config, command, func(stream.Result) {
-			r.identify(p)
+	r.withConsumer(func(_ Handle, c *Consumer) {
+		answer := func(seq uint64) {
 			r.answer(&jsapi.ResetResponse{Response: r.head(nil), ConsumerInfo: c.info(true), ResetSeq: seq})
-		})
-	})
-}
-
-// resumeAt resets a consumer to the positions that it had elsewhere.
-func (r *request) resumeAt(p *Partition, c *Consumer, from *jsapi.Positions) {
-	positions := archive.Load(from)
-	state := c.State.GoOn(&positions)
-	r.changeConsumer(p, c.Saved.Config, replica.AppendWhole(replica.ConsumerCommand(p.now()), c.Name, &state), func(stream.Result) {
-		r.answer(&jsapi.ResetResponse{Response: r.head(nil), ConsumerInfo: c.info(true), ResetSeq: state.Floor.Stream + 1})
+		}
+		if q.Positions != nil {
+			c.Resume(new(archive.Load(q.Positions)), answer, r.fail)
+			return
+		}
+		c.Rewind(q.Seq, func(seq uint64) { r.identify(); answer(seq) }, r.fail)
 	})
 }

@@ -2,8 +2,10 @@ package jetstream
 
 import (
 	"context"
+	"errors"
 	"math/rand/v2"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -11,67 +13,17 @@ import (
 	"dunlin/internal/engine/journal"
 	"dunlin/internal/proto/jsapi"
 	"dunlin/internal/proto/subject"
+	"dunlin/internal/proto/wire"
 )
-
-func (r *request) createStream() {
-	var q jsapi.StreamConfigRequest
-	if !r.decode(&q) || !r.allowsDeadLetter(&q.StreamConfig) {
-		return
-	}
-	if q.Name != r.to.Stream {
-		r.fail(jsapi.ErrStreamMismatch)
-		return
-	}
-	t, config := r.tenant, &q.StreamConfig
-	if err := jsapi.CheckStream(config, t.scope(q.Pedantic)); err != nil {
-		r.fail(err)
-		return
-	}
-	if g := t.engine.group(); g != nil {
-		r.createClustered(g, config)
-		return
-	}
-	p := t.partition([]byte(config.Name))
-	if p != nil {
-		if !jsapi.SameStream(config, p.assignment.Load().Config) {
-			r.fail(jsapi.ErrStreamNameExist)
-			return
-		}
-		r.anywhere(p, func() { r.answerCreated(p) })
-		return
-	}
-	if err := t.reserve(config, nil); err != nil {
-		r.fail(err)
-		return
-	}
-	a := &Assignment{ID: journal.ID(rand.Uint64()), Account: t.account.Name, Created: time.Now().UTC(), Config: config}
-	p, err := t.create(a, nil)
-	if err != nil {
-		r.fail(jsapi.ErrStreamCreate.With(err))
-		return
-	}
-	t.client.Publish(jsapi.SubjectStreamCreated+config.Name, "", nil, t.streamAction("create", config.Name))
-	r.anywhere(p, func() { r.answerCreated(p) })
-}
-
-func (r *request) answerCreated(p *Partition) {
-	info := p.info(true)
-	info.Domain = "" // the form that clients know
-	r.answer(&jsapi.StreamCreateResponse{Response: r.head(nil), StreamInfo: info, DidCreate: true})
-}
-
-func (t *tenant) streamAction(action, name string) []byte {
-	return marshal(&jsapi.StreamAction{Event: newEvent(jsapi.TypeStreamAction), Stream: name, Action: action, Domain: t.engine.o.Domain})
-}
 
 func (r *request) updateStream() {
 	var q jsapi.StreamConfigRequest
 	if !r.decode(&q) || !r.allowsDeadLetter(&q.StreamConfig) {
 		return
 	}
-	p := r.tenant.partition([]byte(r.to.Stream))
+	p := r.svc.Partition([]byte(r.to.Stream))
 	if p == nil || q.Name != r.to.Stream {
-		err := jsapi.CheckStreamAlone(&q.StreamConfig, r.tenant.scope(q.Pedantic))
+		err := jsapi.CheckStreamAlone(&q.StreamConfig, r.svc.scope(q.Pedantic))
 		switch {
 		case err != nil:
 		case p == nil && q.Name == r.to.Stream:
@@ -82,16 +34,15 @@ func (r *request) updateStream() {
 		r.fail(err)
 		return
 	}
-	t, config, old := r.tenant, &q.StreamConfig, p.assignment.Load()
-	if t.engine.cluster != nil {
-		if old = t.engine.entered(p); old == nil { // the roster will list it soon
-			r.fail(jsapi.ErrClusterNotAvail)
-			return
-		}
-		if old.Deleted {
-			r.leaveToSuccessor(t.engine.group())
-			return
-		}
+	t, config, dir := r.svc, &q.StreamConfig, r.svc.api.Directory()
+	old := dir.Latest(p)
+	if old == nil { // the metadata will list the stream soon
+		r.fail(jsapi.ErrClusterNotAvail)
+		return
+	}
+	if old.Deleted {
+		r.leaveToSuccessor()
+		return
 	}
 	if err := jsapi.CheckStreamUpdate(config, old.Config, t.scope(q.Pedantic)); err != nil {
 		r.fail(err)
@@ -101,22 +52,104 @@ func (r *request) updateStream() {
 		r.fail(jsapi.ErrStreamUpdate.With("change to limits violates consumers: " + strings.Join(names, ", ")))
 		return
 	}
-	if g := t.engine.group(); g != nil {
-		r.updateClustered(g, old, config, p.settings.loggedRevision.Load())
+	next, err := dir.Update(p, old, config)
+	switch {
+	case errors.Is(err, ErrDeleted):
+		r.leaveToSuccessor()
+	case err != nil:
+		r.fail(refusalOf(err, jsapi.ErrStreamUpdate))
+	default:
+		t.adviseStream(jsapi.SubjectStreamUpdated, "modify", config.Name)
+		r.awaitInfo(next, leaderMax, func(info *jsapi.StreamInfo) {
+			r.answer(&jsapi.StreamResponse{Response: r.head(nil), StreamInfo: info})
+		}, r.fail)
+	}
+}
+
+func (r *request) createStream() {
+	var q jsapi.StreamConfigRequest
+	if !r.decode(&q) || !r.allowsDeadLetter(&q.StreamConfig) {
 		return
 	}
-	if err := t.reserve(config, old.Config); err != nil {
+	if q.Name != r.to.Stream {
+		r.fail(jsapi.ErrStreamMismatch)
+		return
+	}
+	s, config, dir := r.svc, &q.StreamConfig, r.svc.api.Directory()
+	if err := jsapi.CheckStream(config, s.scope(q.Pedantic)); err != nil {
 		r.fail(err)
 		return
 	}
-	next := *old
-	next.Config = config
-	if err := t.update(p, &next); err != nil {
-		r.fail(jsapi.ErrStreamUpdate.With(err))
+	a, refused := dir.Lookup(s.Account.Name, config.Name), (*jsapi.Error)(nil)
+	switch {
+	case a == nil:
+		a = s.newStream(config)
+		if refused = dir.Place(s.Tenant, a, r.clusterOfClient(config), false); refused != nil {
+			break
+		}
+		if err := dir.Create(s.Tenant, a, nil); err != nil {
+			refused = refusalOf(err, jsapi.ErrStreamCreate)
+			break
+		}
+		s.adviseStream(jsapi.SubjectStreamCreated, "create", config.Name)
+	case a.Aside != "":
+		refused = jsapi.ErrStreamOfflineReason.With(a.Aside)
+	case !jsapi.SameStream(config, a.Config):
+		refused = jsapi.ErrStreamNameExist
+	}
+	if refused != nil {
+		r.fail(refused)
 		return
 	}
-	t.client.Publish(jsapi.SubjectStreamUpdated+config.Name, "", nil, t.streamAction("modify", config.Name))
-	r.anywhere(p, func() { r.answer(&jsapi.StreamResponse{Response: r.head(nil), StreamInfo: p.info(true)}) })
+	r.awaitInfo(a, leaderMax, func(info *jsapi.StreamInfo) {
+		info.Domain = "" // the form that clients know
+		r.answer(&jsapi.StreamCreateResponse{Response: r.head(nil), StreamInfo: info, DidCreate: true})
+	}, r.fail)
+}
+
+// newStream returns the assignment for a new stream, without its replicas.
+func (s *Service) newStream(config *jsapi.StreamConfig) *Assignment {
+	return &Assignment{ID: journal.ID(rand.Uint64()), Account: s.Account.Name, Created: time.Now().UTC(), Config: config}
+}
+
+// awaitInfo calls then with the info of a stream once the revision a is in force, or else fail. It does not block.
+func (r *request) awaitInfo(a *Assignment, wait time.Duration, then func(*jsapi.StreamInfo), fail func(*jsapi.Error)) {
+	s := r.svc
+	if p := s.Env.Partition(a.ID); p != nil && s.group() == nil {
+		r.loop = p
+		p.OnReplica(r.who, func(h Handle) { then(h.Info(true)) }, fail)
+		return
+	}
+	started := s.Env.Tasks.Go("ask a leader", func(ctx context.Context) {
+		ctx, cancel := context.WithTimeout(ctx, wait)
+		defer cancel()
+		if info := s.askLeader(ctx, a); info != nil {
+			then(info)
+		} else {
+			fail(jsapi.ErrClusterNotAvail)
+		}
+	})
+	if !started {
+		fail(jsapi.ErrClusterNotAvail)
+	}
+}
+
+func (r *request) deleteStream() {
+	if !r.empty() {
+		return
+	}
+	dir := r.svc.api.Directory()
+	a := dir.Lookup(r.svc.Account.Name, r.to.Stream)
+	if a == nil {
+		r.fail(jsapi.ErrStreamNotFound)
+		return
+	}
+	if err := dir.Delete(a); err != nil {
+		r.fail(refusalOf(err, jsapi.ErrStreamDelete))
+		return
+	}
+	r.svc.adviseStream(jsapi.SubjectStreamDeleted, "delete", a.Config.Name)
+	r.success()
 }
 
 // ConsumersBeyond names the consumers whose configuration exceeds limits.
@@ -134,31 +167,11 @@ func (p *Partition) ConsumersBeyond(limits jsapi.ConsumerLimits) (names []string
 	return names
 }
 
-func (r *request) deleteStream() {
-	if !r.empty() {
-		return
-	}
-	if g := r.tenant.engine.group(); g != nil {
-		r.deleteClustered(g)
-		return
-	}
-	p := r.partition()
-	if p == nil {
-		return
-	}
-	if err := r.tenant.remove(p); err != nil {
-		r.fail(jsapi.ErrStreamDelete.With(err))
-		return
-	}
-	r.tenant.client.Publish(jsapi.SubjectStreamDeleted+p.name, "", nil, r.tenant.streamAction("delete", p.name))
-	r.answer(&jsapi.Done{Response: r.head(nil), Success: true})
-}
-
 // matching are the account's streams that store a subject, or all for "", by name.
-func (t *tenant) matching(subj string) []*Partition {
-	list := t.list()
-	slices.SortFunc(list, func(a, b *Partition) int { return strings.Compare(a.name, b.name) })
-	return slices.DeleteFunc(list, func(p *Partition) bool { return !wants(p.assignment.Load().Config, subj) })
+func (s *Service) matching(subj string) []*Partition {
+	list := s.Partitions()
+	slices.SortFunc(list, func(a, b *Partition) int { return strings.Compare(a.Name, b.Name) })
+	return slices.DeleteFunc(list, func(p *Partition) bool { return !wants(p.Assignment().Config, subj) })
 }
 
 // wants reports whether a stream stores a subject; "" is any.
@@ -171,7 +184,7 @@ func (r *request) streamNames() {
 	if !r.decode(&q) {
 		return
 	}
-	names, page := jsapi.PageOf(r.tenant.names(q.Subject), q.Offset, jsapi.NamesPageMax)
+	names, page := jsapi.PageOf(r.svc.names(q.Subject), q.Offset, jsapi.NamesPageMax)
 	if len(names) == 0 {
 		names = nil // null in the response, unlike other lists
 	}
@@ -179,8 +192,9 @@ func (r *request) streamNames() {
 }
 
 // names are the names of the account's streams that store a subject, on any server, in order.
-func (t *tenant) names(subj string) (names []string) {
-	for _, c := range t.configs() {
+func (s *Service) names(subj string) (names []string) {
+	for _, a := range s.streams() {
+		c := a.Config
 		if wants(c, subj) {
 			names = append(names, c.Name)
 		}
@@ -194,13 +208,13 @@ func (r *request) listStreams() {
 	if !r.decode(&q) {
 		return
 	}
-	names, page := jsapi.PageOf(r.tenant.names(q.Subject), q.Offset, jsapi.ListPageMax)
+	names, page := jsapi.PageOf(r.svc.names(q.Subject), q.Offset, jsapi.ListPageMax)
 	r.later(func(ctx context.Context) {
-		infos, offline := r.tenant.streamInfos(ctx, names)
+		infos, offline := r.svc.api.streamInfos(ctx, r.svc.Account.Name, names)
 		answer := &jsapi.StreamListResponse{Response: r.head(nil), Page: page, Streams: []*jsapi.StreamInfo{}}
 		for _, name := range names {
 			if i := infos[name]; i != nil {
-				if r.tenant.engine.cluster != nil {
+				if r.svc.Env.Net != nil {
 					i.Domain = "" // the form that clients know from clusters
 				}
 				answer.Streams = append(answer.Streams, i)
@@ -227,21 +241,22 @@ func (r *request) streamInfo() {
 	if !r.decode(&q) {
 		return
 	}
-	r.on(p, func() {
-		if r.outdated(p) {
+	r.on(p, func(h Handle) {
+		want, err := strconv.ParseUint(string(wire.Field(r.msg.Header, hdrRevision)), 10, 64)
+		if err == nil && !h.HasRevision(want) {
 			r.fail(jsapi.ErrClusterNotAvail)
 			return
 		}
-		answer := &jsapi.StreamInfoResponse{Response: r.head(nil), StreamInfo: p.info(true)}
+		answer := &jsapi.StreamInfoResponse{Response: r.head(nil), StreamInfo: h.Info(true)}
 		if answer.Cluster == nil {
-			answer.Cluster = &jsapi.ClusterInfo{Leader: p.engine.o.Server}
+			answer.Cluster = &jsapi.ClusterInfo{Leader: p.Tenant.Env.Server}
 		}
-		answer.Alternates = p.alternates()
+		answer.Alternates = r.svc.alternates(p)
 		if q.DeletedDetails {
-			answer.State.Deleted = p.reader.deleted()
+			answer.State.Deleted = h.Deleted()
 		}
 		if q.SubjectsFilter != "" {
-			answer.State.Subjects, answer.Page = p.reader.subjects(q.SubjectsFilter, q.Offset)
+			answer.State.Subjects, answer.Page = h.Subjects(q.SubjectsFilter, q.Offset)
 		}
 		r.answer(answer)
 	})
@@ -250,12 +265,12 @@ func (r *request) streamInfo() {
 // info describes a stream to users. It runs in the loop.
 func (p *Partition) info(answers bool) *jsapi.StreamInfo {
 	st, config := p.replica.Store.State(), p.settings.latest()
-	i := &jsapi.StreamInfo{Config: *config, Created: p.assignment.Load().Created, Domain: p.engine.o.Domain, Cluster: p.ClusterInfo(), Time: time.Now().UTC()}
+	i := &jsapi.StreamInfo{Config: *config, Created: p.Assignment().Created, Domain: p.env.Domain, Cluster: p.ClusterInfo(), Time: time.Now().UTC()}
 	if answers {
-		i.Config.Metadata = jsapi.AnswerMetadata(config.Metadata, p.engine.o.Version)
+		i.Config.Metadata = jsapi.AnswerMetadata(config.Metadata, p.env.Version)
 	}
 	i.State = jsapi.StreamState{
-		Msgs: st.Msgs, Bytes: st.Bytes, FirstSeq: st.First, LastSeq: st.Last, FirstTime: moment(st.FirstTime), LastTime: moment(st.LastTime),
+		Msgs: st.Msgs, Bytes: st.Bytes, FirstSeq: st.First, LastSeq: st.Last, FirstTime: jsapi.TimeOf(st.FirstTime), LastTime: jsapi.TimeOf(st.LastTime),
 		NumSubjects: st.Subjects, Consumers: p.replica.Consumers.Count(),
 	}
 	if st.Last == 0 {
@@ -274,14 +289,6 @@ func (p *Partition) info(answers bool) *jsapi.StreamInfo {
 		i.State.NumDeleted = int(st.Last - st.First + 1 - st.Msgs)
 	}
 	return i
-}
-
-// moment converts a time to the form of the API; 0 is none.
-func moment(at int64) time.Time {
-	if at == 0 {
-		return time.Time{}
-	}
-	return time.Unix(0, at).UTC()
 }
 
 // deletedMax limits how many sequences a response lists.
@@ -331,17 +338,14 @@ func (r *request) purge() {
 		r.fail(err)
 		return
 	}
-	r.on(p, func() {
-		err := p.leader.purge(&purgeRun{PurgeRequest: q, then: func(result stream.Result) {
+	r.on(p, func(h Handle) {
+		h.Purge(q, func(result stream.Result) {
 			if result.Err != nil {
 				r.fail(result.Err)
 				return
 			}
 			r.answer(&jsapi.PurgeResponse{Response: r.head(nil), Success: true, Purged: result.Purged})
-		}})
-		if err != nil {
-			r.fail(r.tenant.engine.refusal(err))
-		}
+		})
 	})
 }
 
@@ -358,13 +362,13 @@ func (r *request) deleteMsg() {
 	if !r.decode(&q) {
 		return
 	}
-	r.on(p, func() {
-		p.leader.removeMsg(q.Seq, !q.NoErase, func(err *jsapi.Error) {
+	r.on(p, func(h Handle) {
+		h.DeleteMsg(q.Seq, !q.NoErase, func(err *jsapi.Error) {
 			if err != nil {
 				r.fail(err)
 				return
 			}
-			r.answer(&jsapi.Done{Response: r.head(nil), Success: true})
+			r.success()
 		})
 	})
 }
@@ -382,19 +386,19 @@ func (r *request) getMsg() {
 		r.fail(err)
 		return
 	}
-	r.onLatest(p, func() {
-		m, ok, err := p.reader.find(&q)
+	r.onLatest(p, func(h Handle) {
+		m, ok, err := h.GetMsg(&q)
 		switch {
 		case err != nil:
 			r.fail(jsapi.ErrStreamGeneral.With(err))
 		case !ok:
 			r.fail(jsapi.ErrNoMessageFound)
 		default:
-			msg := &jsapi.StoredMsg{Subject: string(m.Subject), Seq: m.Seq, Header: m.Header, Data: m.Body, Time: moment(m.Time)}
+			msg := &jsapi.StoredMsg{Subject: string(m.Subject), Seq: m.Seq, Header: m.Header, Data: m.Body, Time: jsapi.TimeOf(m.Time)}
 			if q.NoHeaders {
 				msg.Header = nil
 			}
-			r.reply(marshal(&jsapi.MsgGetResponse{Response: r.head(nil), Message: msg}))
+			r.reply(jsapi.Encode(&jsapi.MsgGetResponse{Response: r.head(nil), Message: msg}))
 		}
 	})
 }

@@ -13,6 +13,7 @@ import (
 
 	"dunlin/internal/engine/consensus"
 	"dunlin/internal/engine/journal"
+	"dunlin/internal/engine/replica"
 	"dunlin/internal/proto/jsapi"
 )
 
@@ -24,15 +25,15 @@ const enterMax = 10 * time.Second
 
 // registerOwn adds the streams that this server had before it belonged to the group to the roster. A stream is set aside
 // if another one has its number, name or subjects.
-func (g *Group) registerOwn(ctx context.Context) error {
-	if g.engine.cluster.removed.Load() || g.IsRemoved(g.engine.cluster.self) {
+func (rc *reconciler) registerOwn(ctx context.Context, g *Group) error {
+	if rc.member.WasRemoved() || g.IsRemoved(rc.env.Net.Self) {
 		return nil
 	}
-	for _, a := range g.engine.catalog.Unlisted() {
+	for _, a := range rc.catalog.Unlisted() {
 		if g.Stream(a.ID) != nil || a.Aside != "" && !g.Upgraded() {
 			continue
 		}
-		if err := g.registerStream(ctx, a); err != nil {
+		if err := rc.registerStream(ctx, g, a); err != nil {
 			return fmt.Errorf("stream %q of account %q: %w", a.Config.Name, a.Account, err)
 		}
 	}
@@ -40,42 +41,41 @@ func (g *Group) registerOwn(ctx context.Context) error {
 }
 
 // registerStream adds one such stream to the roster.
-func (g *Group) registerStream(ctx context.Context, own *Assignment) error {
-	e := g.engine
+func (rc *reconciler) registerStream(ctx context.Context, g *Group, own *Assignment) error {
 	if own.Aside == AsideCopied {
-		return e.changeUnlisted(own, e.renumber)
+		return rc.changeUnlisted(own, rc.renumber)
 	}
 	mine := *own
-	mine.Replicas, mine.Aside = []ReplicaRef{{RandomNode(), e.cluster.self}}, ""
+	mine.Replicas, mine.Aside = []ReplicaRef{{RandomNode(), rc.env.Net.Self}}, ""
 	err := g.Propose(ctx, &Command{Stream: &mine})
 	switch {
 	case errors.Is(err, ErrDeleted) && g.Stream(own.ID) == nil: // the cluster has deleted another copy of it
-		return e.changeUnlisted(own, e.renumber)
+		return rc.changeUnlisted(own, rc.renumber)
 	case !errors.Is(err, jsapi.ErrStreamNameExist) && !errors.Is(err, jsapi.ErrStreamSubjectOverlap):
 		return err
 	case g.Upgraded():
 		return g.Propose(ctx, &Command{Import: &Import{Streams: []*Assignment{&mine}}})
 	}
 	mine.Replicas, mine.Aside = nil, err.Error() // the roster will list it once all servers run this version
-	return e.changeUnlisted(own, func(*Assignment) error { return e.setAside(&mine) })
+	return rc.changeUnlisted(own, func(*Assignment) error { return rc.setAside(&mine) })
 }
 
 // changeUnlisted calls change while it holds changing, unless the entry has been replaced in the catalog.
-func (e *Engine) changeUnlisted(own *Assignment, change func(*Assignment) error) error {
-	e.changing.Lock()
-	defer e.changing.Unlock()
-	if e.catalog.Get(own.ID) != own {
+func (rc *reconciler) changeUnlisted(own *Assignment, change func(*Assignment) error) error {
+	rc.changing.Lock()
+	defer rc.changing.Unlock()
+	if rc.catalog.Get(own.ID) != own {
 		return nil
 	}
 	return change(own)
 }
 
 // setAside keeps a stream's data, but no longer serves it. The caller holds changing.
-func (e *Engine) setAside(want *Assignment) error {
-	e.closeStream(want.ID)
-	e.log.Error(fmt.Sprintf("Stream %q of account %q is kept on this server, and not served: %s. Its files are in %s. Change or delete the other stream to use this one again",
-		want.Config.Name, want.Account, want.Aside, e.messagesDir(want.ID)))
-	return e.catalog.Put(e.group().Stamp(*want))
+func (rc *reconciler) setAside(want *Assignment) error {
+	rc.closeStream(want.ID)
+	rc.log.Error(fmt.Sprintf("Stream %q of account %q is kept on this server, and not served: %s. Its files are in %s. Change or delete the other stream to use this one again",
+		want.Config.Name, want.Account, want.Aside, MessagesDir(rc.o.Dir, want.ID)))
+	return rc.catalog.Put(rc.member.group().Stamp(*want))
 }
 
 // AsideCopied is the reason why a stream is set aside while it gets another number.
@@ -115,32 +115,32 @@ func (a *Assignment) IsUnrelatedTo(listed *Assignment, self consensus.Node, trac
 //  1. The catalog marks the stream, so that it is not served after a restart.
 //  2. Its files are completed from the log, and its folder is renamed.
 //  3. The catalog gets the new entry, and loses the old one.
-func (e *Engine) renumber(have *Assignment) error {
+func (rc *reconciler) renumber(have *Assignment) error {
 	config := *have.Config
 	config.Replicas = 1
 	if have.InitialVoters != nil {
 		config.Storage = jsapi.FileStorage // without a group, a stream in memory would not read its files
 	}
-	next := &Assignment{ID: e.ownNumber(have), Account: have.Account, Created: have.Created, Config: &config, Aside: "it is a second copy"}
-	err := e.moveFiles(have, next.ID)
-	if err == nil && e.catalog.Get(next.ID) == nil {
-		err = e.catalog.Put(next)
+	next := &Assignment{ID: rc.ownNumber(have), Account: have.Account, Created: have.Created, Config: &config, Aside: "it is a second copy"}
+	err := rc.moveFiles(have, next.ID)
+	if err == nil && rc.catalog.Get(next.ID) == nil {
+		err = rc.catalog.Put(next)
 	}
 	if err == nil {
-		delete(e.cluster.unopened, have.ID)
-		err = e.discard(have)
+		delete(rc.unopened, have.ID)
+		err = rc.discard(have)
 	}
 	if err != nil {
 		return fmt.Errorf("stream %q of account %q differs from the cluster's copy and cannot be set aside yet; nothing was deleted, and the server will retry: %w", config.Name, have.Account, err)
 	}
-	e.log.Error(fmt.Sprintf("Stream %q of account %q was set aside as a separate stream, because the cluster knows another copy of it; was this server's store_dir copied? "+
-		"Its files are in %s. It is served when no other stream has its name or subjects: to use it, back up the other stream and delete that", config.Name, have.Account, e.messagesDir(next.ID)))
+	rc.log.Error(fmt.Sprintf("Stream %q of account %q was set aside as a separate stream, because the cluster knows another copy of it; was this server's store_dir copied? "+
+		"Its files are in %s. It is served when no other stream has its name or subjects: to use it, back up the other stream and delete that", config.Name, have.Account, MessagesDir(rc.o.Dir, next.ID)))
 	return nil
 }
 
 // ownNumber is the number that renumber gives to a stream. It is the same for every attempt, and differs between copies.
-func (e *Engine) ownNumber(have *Assignment) journal.ID {
-	h, mine := fnv.New64a(), ReplicaRef{Server: e.cluster.self}
+func (rc *reconciler) ownNumber(have *Assignment) journal.ID {
+	h, mine := fnv.New64a(), ReplicaRef{Server: rc.env.Net.Self}
 	if listed := have.ReplicaOn(mine.Server); listed != nil {
 		mine = *listed
 	}
@@ -150,29 +150,29 @@ func (e *Engine) ownNumber(have *Assignment) journal.ID {
 }
 
 // moveFiles takes the first two steps of renumber.
-func (e *Engine) moveFiles(have *Assignment, to journal.ID) error {
+func (rc *reconciler) moveFiles(have *Assignment, to journal.ID) error {
 	if have.Aside != AsideCopied {
 		marked := *have
 		marked.Aside = AsideCopied
-		if err := e.catalog.Put(&marked); err != nil {
+		if err := rc.catalog.Put(&marked); err != nil {
 			return err
 		}
 	}
-	dir := e.messagesDir(to)
-	_, err := e.o.FS.List(dir)
+	dir := MessagesDir(rc.o.Dir, to)
+	_, err := rc.o.FS.List(dir)
 	if errors.Is(err, fs.ErrNotExist) {
-		err = e.closeAfter(have, func(p *Partition) error {
-			if err := p.replica.Detach(); err != nil {
+		err = rc.closeAfter(have, func(r *replica.Replica) error {
+			if err := r.Detach(); err != nil {
 				return err
 			}
-			return p.replica.Flush()
+			return r.Flush()
 		})
 		if err == nil {
-			err = e.o.FS.Rename(e.messagesDir(have.ID), dir)
+			err = rc.o.FS.Rename(MessagesDir(rc.o.Dir, have.ID), dir)
 		}
 	}
 	if err != nil {
 		return err
 	}
-	return e.o.FS.SyncDir(filepath.Dir(dir))
+	return rc.o.FS.SyncDir(filepath.Dir(dir))
 }

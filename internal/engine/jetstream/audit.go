@@ -42,42 +42,22 @@ type auditor struct {
 	answered uint64     // the index of the last answer; 0 after a snapshot was installed
 }
 
-// auditStreams makes the leaders on this server compare their replicas.
-func (e *Engine) auditStreams() {
-	e.mu.RLock()
-	defer e.mu.RUnlock()
-	for _, p := range e.byID {
-		if p.leads.Load() && p.log.Load() != nil && p.checkpointer.idleDetail.Load() == nil {
-			p.enqueue(nil, op{run: p.auditor.start, refuse: func(*jsapi.Error) {}, passive: true})
-		}
+// Audit makes the leaders on this server compare their replicas.
+func (e *Env) Audit() {
+	for _, p := range e.Select(func(p *Partition) bool {
+		return p.IsLeader() && p.Log() != nil && p.checkpointer.idleDetail.Load() == nil
+	}) {
+		p.enqueue(nil, op{run: p.auditor.start, refuse: func(*jsapi.Error) {}, passive: true})
 	}
 }
 
-// start asks the other replicas. It runs in the loop.
-func (au *auditor) start() {
-	p := au.p
-	d, e := p.replica.Digest(), p.engine
-	if d.Index == 0 || d.Index == au.tally.Index {
-		return
-	}
-	au.tally = auditTally{audit: audit{Stream: p.id, From: e.cluster.self, Index: d.Index, Sum: d.Sum}, same: 1}
-	for _, c := range p.assignment.Load().Replicas {
-		if c.Server != e.cluster.self {
-			e.send(c.Server, frameAudit, &au.tally.audit)
-		}
-	}
-}
-
-// audited handles a question about a replica, an answer or a verdict.
-func (e *Engine) audited(body []byte) error {
+// receiveAudit handles a request for a replica's digest, an answer or a verdict.
+func (e *Env) receiveAudit(body []byte) error {
 	a := new(audit)
 	if err := json.Unmarshal(body, a); err != nil {
 		return fmt.Errorf("a frame of another server: %w", err)
 	}
-	e.mu.RLock()
-	p := e.byID[a.Stream]
-	e.mu.RUnlock()
-	if p != nil && p.log.Load() != nil {
+	if p := e.Partition(a.Stream); p != nil && p.Log() != nil {
 		p.Do(func() {
 			switch {
 			case p.ended != nil || p.replica.State() != replica.Active:
@@ -94,6 +74,21 @@ func (e *Engine) audited(body []byte) error {
 	return nil
 }
 
+// start asks the other replicas. It runs in the loop.
+func (au *auditor) start() {
+	p := au.p
+	d, e := p.replica.Digest(), p.env
+	if d.Index == 0 || d.Index == au.tally.Index {
+		return
+	}
+	au.tally = auditTally{audit: audit{Stream: p.ID, From: e.Net.Self, Index: d.Index, Sum: d.Sum}, same: 1}
+	for _, c := range p.Assignment().Replicas {
+		if c.Server != e.Net.Self {
+			e.Net.SendJSON(c.Server, frameAudit, &au.tally.audit)
+		}
+	}
+}
+
 // answer answers the last question, once the command that it is about has been applied.
 func (au *auditor) answer() {
 	p := au.p
@@ -103,16 +98,16 @@ func (au *auditor) answer() {
 	}
 	au.pending = nil
 	if d := p.replica.DigestAt(q.Index); d.Index != 0 {
-		e := p.engine
+		e := p.env
 		au.answered = q.Index
-		e.send(q.From, frameAudit, &audit{Stream: p.id, From: e.cluster.self, Index: d.Index, Sum: d.Sum, Answer: true})
+		e.Net.SendJSON(q.From, frameAudit, &audit{Stream: p.ID, From: e.Net.Self, Index: d.Index, Sum: d.Sum, Answer: true})
 	}
 }
 
 // countAnswer adds an answer. If most replicas agree, those that differ need a new copy.
 func (au *auditor) countAnswer(a *audit) {
 	p := au.p
-	t, all := &au.tally, len(p.assignment.Load().Replicas)
+	t, all := &au.tally, len(p.Assignment().Replicas)
 	if a.Index != t.Index || p.leader == nil {
 		return
 	}
@@ -125,13 +120,13 @@ func (au *auditor) countAnswer(a *audit) {
 	case len(t.differs) == 0:
 	case 2*t.same > all:
 		for _, server := range t.differs {
-			p.engine.log.Error(fmt.Sprintf("Stream %q of account %q: the replica on %s differs from the others after command %d; it gets a copy", p.name, p.tenant.account.Name, p.engine.serverName(server), t.Index))
-			p.engine.send(server, frameAudit, &audit{Stream: p.id, Index: t.Index, Wrong: true})
+			p.env.Log.Error(fmt.Sprintf("Stream %q of account %q: the replica on %s differs from the others after command %d; it gets a copy", p.Name, p.Tenant.Account.Name, p.env.Net.serverName(server), t.Index))
+			p.env.Net.SendJSON(server, frameAudit, &audit{Stream: p.ID, Index: t.Index, Wrong: true})
 		}
 		t.differs = nil
 	case 2*len(t.differs) > all:
-		p.engine.log.Error(fmt.Sprintf("Stream %q of account %q: the replica here differs from the others after command %d; another server leads now", p.name, p.tenant.account.Name, t.Index))
-		p.leader.handOver(p.log.Load().HandOver)
+		p.env.Log.Error(fmt.Sprintf("Stream %q of account %q: the replica here differs from the others after command %d; another server leads now", p.Name, p.Tenant.Account.Name, t.Index))
+		p.leader.handOver(p.Log().HandOver)
 		t.differs = nil
 	}
 }

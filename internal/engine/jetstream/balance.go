@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"dunlin/internal/base/task"
 	"dunlin/internal/core/placement"
 	"dunlin/internal/engine/consensus"
 	"dunlin/internal/proto/jsapi"
@@ -20,53 +21,51 @@ const (
 	leadMin = 10 * time.Second
 )
 
-// balance hands some of the streams that this server leads to servers that have just started, and therefore lead none.
-func (e *Engine) balance(ctx context.Context) {
-	look := time.NewTicker(balanceEvery)
-	defer look.Stop()
-	since := map[consensus.Node]time.Time{} // servers that can lead
-	gifts := map[*Partition]leaderTransfer{}
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-look.C:
-		}
-		if leaving := e.o.Members.Leaving; leaving != nil && leaving() {
-			e.HandOver() // a leader may have come back, or found no successor earlier
+// rebalancer hands some of the streams that this server leads to servers that have just started, and therefore lead
+// none.
+type rebalancer struct {
+	*Engine
+	since     map[consensus.Node]time.Time // since when each server has been able to lead
+	transfers map[*Partition]leaderTransfer
+}
+
+func (rb *rebalancer) run(ctx context.Context) {
+	for task.Sleep(ctx, balanceEvery) {
+		if leaving := rb.o.Members.Leaving; leaving != nil && leaving() {
+			rb.HandOver() // a leader may have come back, or found no successor earlier
 			continue
 		}
-		if e.o.KeepLeaders {
+		if rb.o.KeepLeaders {
 			continue
 		}
-		there := map[consensus.Node]bool{}
-		for _, p := range e.o.Members.Peers() {
+		since := map[consensus.Node]time.Time{}
+		for _, p := range rb.o.Members.Peers() {
 			if !p.Leaving {
-				there[p.Node] = true
+				since[p.Node] = cmp.Or(rb.since[p.Node], time.Now())
 			}
 		}
-		for node := range since {
-			if !there[node] {
-				delete(since, node)
-			}
-		}
-		for node := range there {
-			if since[node].IsZero() {
-				since[node] = time.Now()
-			}
-		}
-		maps.DeleteFunc(gifts, func(_ *Partition, g leaderTransfer) bool { return time.Since(g.at) > returnedMax })
-		e.transferLeaders(func(node consensus.Node) bool { return there[node] && time.Since(since[node]) >= leadMin }, func(s *Partition, node consensus.Node) bool {
-			if before, ok := gifts[s]; ok && before.to == node && before.at.After(since[node]) {
-				return false // it did not keep the stream, so its replica has a problem
-			}
-			if !s.transferLeadership(node) {
-				return false
-			}
-			gifts[s] = leaderTransfer{node, time.Now()}
-			return true
-		})
+		rb.since = since
+		maps.DeleteFunc(rb.transfers, func(_ *Partition, t leaderTransfer) bool { return time.Since(t.at) > returnedMax })
+		rb.transferLeaders()
 	}
+}
+
+// ready reports whether a server has been up for long enough to get streams.
+func (rb *rebalancer) ready(node consensus.Node) bool {
+	since, up := rb.since[node]
+	return up && time.Since(since) >= leadMin
+}
+
+// transfer makes another server lead a partition, and reports whether it has tried.
+func (rb *rebalancer) transfer(p *Partition, node consensus.Node) bool {
+	if before, ok := rb.transfers[p]; ok && before.to == node && before.at.After(rb.since[node]) {
+		return false // the server did not keep the stream, so its replica has a problem
+	}
+	if time.Since(time.Unix(0, p.LedSince())) < leadMin || p.Assignment().Move != nil || !p.transferLeadership(node) {
+		return false
+	}
+	rb.transfers[p] = leaderTransfer{node, time.Now()}
+	return true
 }
 
 // leaderTransfer is a stream that was handed over to another server.
@@ -79,19 +78,19 @@ type leaderTransfer struct {
 const returnedMax = 10 * time.Minute
 
 // transferLeaders hands over some streams to each server that leads fewer of the streams that it shares with this one.
-func (e *Engine) transferLeaders(ready func(consensus.Node) bool, give func(*Partition, consensus.Node) bool) {
+func (rb *rebalancer) transferLeaders() {
 	own, theirs := map[consensus.Node][]*Partition{}, map[consensus.Node]int{}
-	for _, t := range e.enabled() {
-		for _, p := range t.list() {
-			log := p.log.Load()
+	for _, t := range rb.env.enabled() {
+		for _, p := range t.Partitions() {
+			log := p.Log()
 			if log == nil {
 				continue
 			}
-			leader := leaderOf(log, p.assignment.Load().Locations())
-			for _, c := range p.assignment.Load().Replicas {
+			leader := leaderOf(log, p.Assignment().Locations())
+			for _, c := range p.Assignment().Replicas {
 				switch {
-				case c.Server == e.cluster.self:
-				case p.leads.Load():
+				case c.Server == rb.env.Net.Self:
+				case p.IsLeader():
 					own[c.Server] = append(own[c.Server], p)
 				case c.Server == leader:
 					theirs[leader]++
@@ -102,13 +101,12 @@ func (e *Engine) transferLeaders(ready func(consensus.Node) bool, give func(*Par
 	given := map[*Partition]bool{}
 	for node, list := range own {
 		n := placement.Excess(len(list), theirs[node])
-		if n == 0 || !ready(node) {
+		if n == 0 || !rb.ready(node) {
 			continue
 		}
-		// Idle streams first: clients will not notice.
-		slices.SortStableFunc(list, func(a, b *Partition) int { return cmp.Compare(whether(!a.isIdle()), whether(!b.isIdle())) })
-		for _, p := range list {
-			if n > 0 && !given[p] && give(p, node) {
+		// Idle streams come first: clients will not notice.
+		for _, p := range append(slices.DeleteFunc(slices.Clone(list), func(p *Partition) bool { return !p.isIdle() }), list...) {
+			if n > 0 && !given[p] && rb.transfer(p, node) {
 				given[p] = true
 				n--
 			}
@@ -118,11 +116,8 @@ func (e *Engine) transferLeaders(ready func(consensus.Node) bool, give func(*Par
 
 // transferLeadership makes another server lead the stream. It returns false if that is not possible now.
 func (p *Partition) transferLeadership(node consensus.Node) bool {
-	log := p.log.Load()
-	if time.Since(time.Unix(0, p.ledSince.Load())) < leadMin || p.assignment.Load().Move != nil {
-		return false
-	}
-	servers := p.assignment.Load().Locations()
+	log := p.Log()
+	servers := p.Assignment().Locations()
 	for _, r := range log.Status().Replicas {
 		if servers[r.Replica] != node || r.Learner || !current(r) {
 			continue
@@ -139,9 +134,30 @@ func (p *Partition) transferLeadership(node consensus.Node) bool {
 
 // hasSuccessor reports whether another server could lead the stream now.
 func (p *Partition) hasSuccessor() bool {
-	log, servers := p.log.Load(), p.assignment.Load().Locations()
+	log, servers := p.Log(), p.Assignment().Locations()
 	return slices.ContainsFunc(log.Status().Replicas, func(r consensus.ReplicaStatus) bool {
 		node := servers[r.Replica]
-		return node != p.engine.cluster.self && p.engine.up(node) && !r.Learner && current(r)
+		return node != p.env.Net.Self && p.env.Net.up(node) && !r.Learner && current(r)
 	})
 }
+
+// HandOver begins to make another server lead the partition. It returns false if this server does not lead it, or no
+// other one could.
+func (p *Partition) HandOver() bool {
+	log := p.Log()
+	if log == nil || !p.IsLeader() || !p.hasSuccessor() {
+		return false
+	}
+	if p.isIdle() {
+		log.HandOver()
+	} else {
+		p.ask(func() { p.leader.handOver(log.HandOver) }, func(*jsapi.Error) {})
+	}
+	return true
+}
+
+// MembersSettled reports whether the partition's group is known to have the replicas of its assignment.
+func (p *Partition) MembersSettled() bool { return p.settledAt.Load() == p.Assignment().Revision+1 }
+
+// SetMembersSettled records that the group has the replicas of a revision.
+func (p *Partition) SetMembersSettled(revision uint64) { p.settledAt.Store(revision + 1) }

@@ -30,7 +30,7 @@ const (
 	batchingFactor = 4                       // how many times larger the open batches of all streams may be than one inbox
 )
 
-func (b *Batching) timeout() time.Duration { return cmp.Or(max(0, b.Timeout), batchTimeout) }
+func batchTimeoutOf(b *Batching) time.Duration { return cmp.Or(max(0, b.Timeout), batchTimeout) }
 
 // openBatches counts the open batches of all streams, and their bytes.
 type openBatches struct {
@@ -39,11 +39,11 @@ type openBatches struct {
 }
 
 // batchLimits are the current limits.
-func (e *Engine) batchLimits() stream.BatchLimits {
-	b := &e.limits.Load().Batching
+func (e *Env) batchLimits() stream.BatchLimits {
+	b := &e.Quota.Limits().Batching
 	limits := stream.BatchLimits{
 		Open: cmp.Or(max(0, b.Open), batchesOpen), Msgs: cmp.Or(max(0, b.Msgs), batchMsgs), Bytes: batchBytesMax,
-		Room: int(batchingFactor*e.o.BufferedBytes - e.openBatches.bytes.Load()), Timeout: b.timeout(),
+		Room: int(batchingFactor*e.BufferedBytes - e.openBatches.bytes.Load()), Timeout: batchTimeoutOf(b),
 	}
 	if e.openBatches.batches.Load() >= int64(cmp.Or(max(0, b.Total), batchesTotal)) {
 		limits.Open = 0
@@ -78,7 +78,7 @@ type wholeBatch struct {
 }
 
 // countBatches runs f, which may begin and end batches, and updates the counts. The caller holds the inbox's lock.
-func (e *Engine) countBatches(open *stream.Batches, f func()) {
+func (e *Env) countBatches(open *stream.Batches, f func()) {
 	batches, bytes := open.Len(), open.Bytes()
 	f()
 	if n := open.Len() - batches; n != 0 {
@@ -91,7 +91,7 @@ func (e *Engine) countBatches(open *stream.Batches, f func()) {
 // also those that the log will refuse. The caller holds the inbox's lock.
 func (bs *batching) addAtomic(w *batch, subject []byte, m *wire.Msg) bool {
 	p := bs.p
-	config := p.assignment.Load().Config
+	config := p.Assignment().Config
 	if !config.AllowAtomic || config.Sealed || config.MaxMsgSize >= 0 && len(m.Body) > int(config.MaxMsgSize) || !bs.supportsAtomic() {
 		return false
 	}
@@ -99,7 +99,7 @@ func (bs *batching) addAtomic(w *batch, subject []byte, m *wire.Msg) bool {
 	if !ok {
 		return false
 	}
-	in, e, now := &p.inbox, p.engine, p.now()
+	in, e, now := &p.inbox, p.env, p.now()
 	limits := e.batchLimits()
 	var a stream.Addition
 	e.countBatches(&bs.open, func() {
@@ -152,16 +152,16 @@ func (bs *batching) answer(now int64) {
 	if w.batchDeadline == 0 || w.batchDeadline > now {
 		return
 	}
-	timeout := p.engine.limits.Load().Batching.timeout()
+	timeout := batchTimeoutOf(&p.env.Quota.Limits().Batching)
 	var ids []string
 	in := &p.inbox
 	in.mu.Lock()
-	p.engine.countBatches(&bs.open, func() { ids, bs.due = bs.open.Expire(now, timeout) })
+	p.env.countBatches(&bs.open, func() { ids, bs.due = bs.open.Expire(now, timeout) })
 	fast := bs.fast.Len()
 	if due := bs.fast.Expire(now, timeout); due > 0 && (bs.due == 0 || due < bs.due) {
 		bs.due = due
 	}
-	p.engine.countFast(bs.fast.Len() - fast)
+	p.env.countFast(bs.fast.Len() - fast)
 	w.batchDeadline = bs.due
 	in.mu.Unlock()
 	for _, id := range ids {
@@ -171,8 +171,8 @@ func (bs *batching) answer(now int64) {
 
 func (bs *batching) adviseAbandoned(id, reason string) {
 	p := bs.p
-	p.tenant.client.Publish(jsapi.SubjectBatchAbandoned+p.name, "", nil, marshal(&jsapi.BatchAbandoned{
-		Event: newEvent(jsapi.TypeBatchAbandoned), Stream: p.name, Domain: p.engine.o.Domain, BatchID: id, Reason: reason,
+	p.Tenant.Client.Publish(jsapi.SubjectBatchAbandoned+p.Name, "", nil, jsapi.Encode(&jsapi.BatchAbandoned{
+		Event: newEvent(jsapi.TypeBatchAbandoned), Stream: p.Name, Domain: p.env.Domain, BatchID: id, Reason: reason,
 	}))
 }
 
@@ -185,10 +185,10 @@ func (bs *batching) allow(config *jsapi.StreamConfig) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	if !config.AllowAtomic {
-		bs.p.engine.countBatches(&bs.open, bs.open.Clear)
+		bs.p.env.countBatches(&bs.open, bs.open.Clear)
 	}
 	if !config.AllowBatched {
-		bs.p.engine.countFast(-bs.fast.Len())
+		bs.p.env.countFast(-bs.fast.Len())
 		bs.fast.Clear()
 	}
 }
@@ -208,9 +208,5 @@ func (bs *batching) acknowledge(b *batch, out *stream.Outcome) {
 
 // supportsAtomic reports whether the stream's log may contain batches. A server of the last release would stop at one.
 func (bs *batching) supportsAtomic() bool {
-	if !bs.p.Replicated() {
-		return true
-	}
-	g := bs.p.engine.group()
-	return g != nil && g.Upgraded()
+	return !bs.p.Replicated() || bs.p.env.metadata.Upgraded()
 }

@@ -217,16 +217,21 @@ func (c *Catalog) markReplicated(a *Assignment) error {
 	return nil
 }
 
-// List lists the streams of an account that are being served.
-func (c *Catalog) List(account string) (list []*Assignment) {
+// Select returns the entries that match.
+func (c *Catalog) Select(matches func(*Assignment) bool) (list []*Assignment) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, a := range c.entries {
-		if a.Account == account && !a.Deleted && a.Aside == "" {
+		if matches(a) {
 			list = append(list, a)
 		}
 	}
 	return list
+}
+
+// List lists the streams of an account that are being served.
+func (c *Catalog) List(account string) []*Assignment {
+	return c.Select(func(a *Assignment) bool { return a.Account == account && !a.Deleted && a.Aside == "" })
 }
 
 // LastMetaIndex is how far the entries know a roster.
@@ -272,15 +277,8 @@ func (c *Catalog) Accounts() map[string]int {
 }
 
 // Deleted lists streams whose files may still be there.
-func (c *Catalog) Deleted() (list []*Assignment) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for _, a := range c.entries {
-		if a.Deleted {
-			list = append(list, a)
-		}
-	}
-	return list
+func (c *Catalog) Deleted() []*Assignment {
+	return c.Select(func(a *Assignment) bool { return a.Deleted })
 }
 
 func (c *Catalog) Get(id journal.ID) *Assignment {

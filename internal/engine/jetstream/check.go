@@ -51,7 +51,8 @@ func (c *Checked) Damaged() bool {
 type nobody struct{}
 
 func (nobody) Committed(journal.Position, []byte) {}
-func (nobody) Failed(error)                       {}
+
+func (nobody) Failed(error) {}
 
 // Check reads the folder of a server that is not running, with all messages, and verifies the checksums. It calls
 // progress with the number of message bytes read so far, and the total. It changes nothing unless repair is set: then
@@ -84,11 +85,11 @@ func Check(ctx context.Context, fsys disk.FS, dir string, keys vault.Keys, repai
 	for _, d := range report.Damage {
 		c.result.Journal = append(c.result.Journal, d.String())
 	}
-	catalog, err := openCatalog(c.fs, dir, j)
+	entries, err := openCatalog(c.fs, dir, j)
 	if err != nil {
 		return nil, err
 	}
-	if err := c.streams(ctx, catalog); err != nil {
+	if err := c.streams(ctx, entries); err != nil {
 		return nil, err
 	}
 	needed := func(s CheckedStream) bool { return len(s.Damage) > 0 || s.Replicas > 1 }
@@ -108,15 +109,12 @@ type checker struct {
 	all      int64
 }
 
-func (c *checker) streams(ctx context.Context, catalog *Catalog) error {
-	var list []*Assignment
-	for _, e := range catalog.entries {
-		if !e.Deleted && e.Config.Storage == jsapi.FileStorage {
-			list = append(list, e)
-			files, _ := c.fs.List(c.messages(e)) // opening it reports the problem
-			for _, f := range files {
-				c.all += f.Size
-			}
+func (c *checker) streams(ctx context.Context, entries *Catalog) error {
+	list := entries.Select(func(a *Assignment) bool { return !a.Deleted && a.Config.Storage == jsapi.FileStorage })
+	for _, a := range list {
+		files, _ := c.fs.List(MessagesDir(c.dir, a.ID)) // opening the stream reports the problem
+		for _, f := range files {
+			c.all += f.Size
 		}
 	}
 	slices.SortFunc(list, func(a, b *Assignment) int {
@@ -135,10 +133,6 @@ func (c *checker) streams(ctx context.Context, catalog *Catalog) error {
 	return nil
 }
 
-func (c *checker) messages(a *Assignment) string {
-	return filepath.Join(c.dir, messagesDirName, fmt.Sprintf("%016x", uint64(a.ID)))
-}
-
 // repair lets a stream continue without its damaged parts, and checks it again.
 func (c *checker) repair(ctx context.Context, a *Assignment, found CheckedStream) (CheckedStream, error) {
 	var older *journal.Journal
@@ -151,7 +145,7 @@ func (c *checker) repair(ctx context.Context, a *Assignment, found CheckedStream
 		}
 		defer older.Close()
 	}
-	options := replica.Options{ID: a.ID, Name: a.Config.Name, Config: a.Config, FS: c.real, Dir: c.messages(a), Journal: c.journal}
+	options := replica.Options{ID: a.ID, Name: a.Config.Name, Config: a.Config, FS: c.real, Dir: MessagesDir(c.dir, a.ID), Journal: c.journal}
 	done, err := replica.Repair(ctx, options, a.InitialVoters != nil, older, func(int64) {})
 	if ctx.Err() != nil || err == nil && len(done.Losses) == 0 && done.Gap == nil {
 		return found, ctx.Err()
@@ -197,13 +191,13 @@ func lost(l *store.Loss) string {
 
 func (c *checker) stream(ctx context.Context, a *Assignment) (CheckedStream, error) {
 	found := CheckedStream{Account: a.Account, Name: a.Config.Name, ID: fmt.Sprintf("%016x", uint64(a.ID)), Replicas: max(1, len(a.Replicas))}
-	st, saved, err := store.Open(store.Options{FS: c.fs, Dir: c.messages(a)})
+	st, saved, err := store.Open(store.Options{FS: c.fs, Dir: MessagesDir(c.dir, a.ID)})
 	if err != nil {
 		found.Damage = append(found.Damage, err.Error())
 		return found, nil
 	}
 	defer st.Close()
-	if found.Aside, err = store.Aside(c.fs, c.messages(a)); err != nil {
+	if found.Aside, err = store.Aside(c.fs, MessagesDir(c.dir, a.ID)); err != nil {
 		return found, err
 	}
 	state := st.State()

@@ -27,48 +27,13 @@ const (
 	replayAgain = int64(10 * time.Second)
 )
 
-// pinned is called by the journal for the group that holds its oldest file. A save that fails because the server is
-// shutting down is not an error.
-func (e *Engine) pinned(id journal.ID, _ uint64) {
-	if id == CatalogGroup {
-		e.tasks.Go("catalog", func(context.Context) {
-			if err := e.catalog.Save(); err != nil && !errors.Is(err, journal.ErrClosed) {
-				e.log.Error(err.Error())
-			}
-		})
-		return
-	}
-	if g := e.group(); g != nil && id == g.id {
-		e.tasks.Go("roster", func(context.Context) {
-			if err := g.Save(); err != nil && !errors.Is(err, journal.ErrClosed) {
-				e.log.Error(err.Error())
-			}
-		})
-		return
-	}
-	if id == consensus.VotesGroup {
-		e.tasks.Go("votes", func(context.Context) {
-			if err := e.cluster.votes.Save(); err != nil && !errors.Is(err, journal.ErrClosed) {
-				e.log.Error(err.Error())
-			}
-		})
-		return
-	}
-	e.mu.RLock()
-	p := e.byID[id]
-	e.mu.RUnlock()
-	if p != nil {
-		p.enqueue(nil, op{run: func() { p.replica.Checkpoint() }, refuse: func(*jsapi.Error) { e.moveOutOfJournal(id) }, anywhere: true})
-	}
-}
-
 // moveOutOfJournal moves the commands of a stopped stream out of the journal. Logs that several servers share stay, because this
 // server has confirmed them to the others.
 func (e *Engine) moveOutOfJournal(id journal.ID) {
 	if a := e.catalog.Get(id); a != nil && a.InitialVoters != nil {
 		return
 	}
-	if err := replica.Keep(e.o.FS, e.messagesDir(id), e.journal, id); err != nil {
+	if err := replica.Keep(e.o.FS, MessagesDir(e.o.Dir, id), e.journal, id); err != nil {
 		e.log.Error(fmt.Sprintf("The commands of a stopped stream could not be moved out of the journal, which keeps their space: %v", err))
 	}
 }
@@ -91,13 +56,13 @@ func (cp *checkpointer) save(now int64) {
 	switch {
 	case !r.Durable() || r.State() == replica.Idle:
 	case r.Copying() && !r.Dirty():
-	case r.Unsaved() >= p.engine.space.checkpoint && now >= cp.saveAt:
+	case r.Unsaved() >= p.env.CheckpointBytes && now >= cp.saveAt:
 		r.Checkpoint()
-	case now < cp.lastWork+p.engine.idleAfter() || p.leader != nil && len(p.leader.proposals) > 0 || r.Saving():
+	case now < cp.lastWork+p.env.idleAfter() || p.leader != nil && len(p.leader.proposals) > 0 || r.Saving():
 	case r.Dirty():
 		r.Checkpoint()
 	default:
-		if next := cp.nextDelivery(); next == 0 || next > now+p.engine.idleAfter() {
+		if next := cp.nextDelivery(); next == 0 || next > now+p.env.idleAfter() {
 			cp.becomeIdle()
 		}
 	}
@@ -117,7 +82,7 @@ func (cp *checkpointer) idleAt() int64 {
 	if !r.Durable() || r.State() == replica.Idle || r.Saving() || r.Copying() || !r.Dirty() && cp.nextDelivery() != 0 {
 		return 0
 	}
-	return cp.lastWork + cp.p.engine.idleAfter()
+	return cp.lastWork + cp.p.env.idleAfter()
 }
 
 // Postponed implements replica.Host.
@@ -128,8 +93,8 @@ func (cp *checkpointer) Postponed(err error, replayed bool) {
 		cp.saveAt = cp.lastWork + replayAgain
 		return
 	}
-	if !disk.IsFull(err) || !p.engine.space.full.Load() { // otherwise the log reports it, once for all streams
-		p.engine.log.Warn(fmt.Sprintf("The checkpoint of stream %q failed, and is tried again; nothing is lost: %v", p.name, err))
+	if !disk.IsFull(err) || !p.env.Quota.Disk.WasFull() { // otherwise the log reports it, once for all streams
+		p.env.Log.Warn(fmt.Sprintf("The checkpoint of stream %q failed, and is tried again; nothing is lost: %v", p.Name, err))
 	}
 }
 
@@ -161,20 +126,14 @@ func (e *Engine) Settle() error {
 		}
 	}
 	for name, streams := range e.catalog.Accounts() {
-		e.mu.RLock()
-		known := e.tenants[name] != nil
-		e.mu.RUnlock()
-		if !known {
+		if e.env.Tenant(name) == nil {
 			e.warnOfUnused(name, streams, noAccount)
 		}
 	}
 	for _, found := range e.found {
-		e.mu.RLock()
-		used := e.byID[found.Group] != nil
-		e.mu.RUnlock()
 		a := e.catalog.Get(found.Group)
 		switch {
-		case used || found.Group == CatalogGroup || e.cluster != nil && e.cluster.owns(found.Group):
+		case e.env.Partition(found.Group) != nil || e.saverOf(found.Group) != nil:
 		case a == nil || a.Deleted:
 			e.journal.Drop(found.Group)
 		default:
@@ -218,17 +177,69 @@ func (e *Engine) discard(gone *Assignment) error {
 		}
 	}
 	e.journal.Drop(gone.ID)
-	if err := replica.RemoveAll(e.o.FS, e.messagesDir(gone.ID)); err != nil {
+	if err := replica.RemoveAll(e.o.FS, MessagesDir(e.o.Dir, gone.ID)); err != nil {
 		return err
 	}
 	e.catalog.Forget(gone.ID)
 	return nil
 }
 
+// pinned is called by the journal for the group that holds its oldest file. A save that fails because the server is
+// shutting down is not an error.
+func (e *Engine) pinned(id journal.ID, _ uint64) {
+	if save := e.saverOf(id); save != nil {
+		e.tasks.Go("save", func(context.Context) {
+			if err := save(); err != nil && !errors.Is(err, journal.ErrClosed) {
+				e.log.Error(err.Error())
+			}
+		})
+	} else if p := e.env.Partition(id); p != nil {
+		p.Checkpoint(func() { e.moveOutOfJournal(id) })
+	}
+}
+
+// saverOf returns the function that saves one of the server's own groups of the journal; nil for any other group.
+func (e *Engine) saverOf(id journal.ID) func() error {
+	switch g := e.member.group(); {
+	case id == CatalogGroup:
+		return e.catalog.Save
+	case id == consensus.VotesGroup && e.env.Net != nil:
+		return e.env.Net.Votes.Save
+	case g != nil && id == g.id:
+		return g.Save
+	}
+	return nil
+}
+
 // checkpointUnused opens a stream that nobody can use, writes its checkpoint, and closes it.
 func (e *Engine) checkpointUnused(a *Assignment) error {
-	p, err := newTenant(e, account.New(a.Account), nil).load(a)
-	end := func() { err = errors.Join(err, p.close(jsapi.ErrNotEnabledForAccount)) }
-	p.ask(end, func(*jsapi.Error) { end() }) // it may be offline
+	p, err := e.env.NewTenant(account.New(a.Account), nil).Load(a, nil)
+	return errors.Join(err, p.Close())
+}
+
+// closeAfter is Partition.CloseAfter for a stream of the catalog. A stream that is not open is opened for that purpose,
+// because the journal may have commands that are missing from its files. The caller holds changing.
+func (e *Engine) closeAfter(have *Assignment, last func(*replica.Replica) error) error {
+	if p := e.env.Partition(have.ID); p != nil && !p.Tenant.Closing.Load() {
+		return p.closeAfter(last)
+	}
+	t := e.env.NewTenant(account.New(have.Account), nil)
+	defer t.Client.Close()
+	p, err := t.Load(have, nil)
+	if err == nil {
+		err = p.closeAfter(last)
+	}
+	if err != nil {
+		_ = p.closeAfter(nil)
+	}
 	return err
+}
+
+// drop ends a deleted stream, and removes its data.
+func (e *Engine) drop(p *Partition) {
+	p.Tenant.forget(p)
+	p.Delete()
+	if replica.RemoveAll(e.o.FS, MessagesDir(e.o.Dir, p.ID)) == nil { // otherwise the next start removes what is left
+		e.catalog.Forget(p.ID)
+	}
 }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"math/rand/v2"
 	"slices"
 	"strconv"
 	"sync"
@@ -14,10 +13,8 @@ import (
 	"dunlin/internal/base/task"
 	"dunlin/internal/core/placement"
 	"dunlin/internal/engine/consensus"
-	"dunlin/internal/engine/journal"
 	"dunlin/internal/engine/local"
 	"dunlin/internal/proto/jsapi"
-	"dunlin/internal/proto/wire"
 )
 
 // Calls that change the list of streams need the consent of the servers. What only the stream's own leader knows, that
@@ -59,75 +56,12 @@ func (l *callQueue) next() func() {
 	return l.waiting[0]
 }
 
-// createClustered creates a stream on the servers of the cluster, or returns the existing one.
-func (r *request) createClustered(g *Group, config *jsapi.StreamConfig) {
-	t := r.tenant
-	if a := g.Lookup(t.account.Name, config.Name); a != nil {
-		if a.Aside != "" {
-			r.fail(jsapi.ErrStreamOfflineReason.With(a.Aside))
-			return
-		}
-		if !jsapi.SameStream(config, a.Config) {
-			r.fail(jsapi.ErrStreamNameExist)
-			return
-		}
-		r.answerFromLeader(a, true)
-		return
-	}
-	replicas, refused := t.engine.placeNear(r.clusterOfClient(config), config, nil, 0)
-	if refused != nil {
-		r.fail(refused)
-		return
-	}
-	a := &Assignment{ID: journal.ID(rand.Uint64()), Account: t.account.Name, Created: time.Now().UTC(), Config: config, Replicas: replicas}
-	if len(replicas) > 1 {
-		a.InitialVoters = replicas
-	}
-	if err := g.Propose(t.engine.tasks.Context(), &Command{Stream: a}); err != nil {
-		r.fail(refusalOf(err, jsapi.ErrStreamCreate))
-		return
-	}
-	t.client.Publish(jsapi.SubjectStreamCreated+config.Name, "", nil, t.streamAction("create", config.Name))
-	r.answerFromLeader(a, true)
-}
-
-// entered is the roster's entry for a stream of this server, nil if there is none yet.
-func (e *Engine) entered(p *Partition) *Assignment {
-	if g := e.group(); g != nil {
-		return g.Stream(p.id)
-	}
-	return nil
-}
-
-// updateClustered changes the configuration of a stream in the cluster. logged is a revision that the stream's log has.
-func (r *request) updateClustered(g *Group, a *Assignment, config *jsapi.StreamConfig, logged uint64) {
-	t, before := r.tenant, string(marshal(a.Config))
-	next, err := g.Revise(a, func(old *Assignment) (*Assignment, *jsapi.Error) {
-		if string(marshal(old.Config)) != before { // another client has changed the configuration that this request was checked against
-			return nil, jsapi.ErrStreamUpdate.With(ErrRevision)
-		}
-		return t.engine.relocate(old, config)
-	})
-	if err == nil {
-		next, err = g.RaiseRevision(next, logged)
-	}
-	if errors.Is(err, ErrDeleted) {
-		r.leaveToSuccessor(g)
-		return
-	}
-	if err != nil {
-		r.fail(refusalOf(err, jsapi.ErrStreamUpdate))
-		return
-	}
-	t.client.Publish(jsapi.SubjectStreamUpdated+config.Name, "", nil, t.streamAction("modify", config.Name))
-	r.answerFromLeader(next, false)
-}
-
 // leaveToSuccessor ends a call about a deleted stream that this server still has. If a new stream with that name
 // exists, its leader receives the call, too, and answers before this server refuses it.
-func (r *request) leaveToSuccessor(g *Group) {
+func (r *request) leaveToSuccessor() {
+	g := r.svc.group()
 	r.later(func(ctx context.Context) {
-		if g.CatchUp(ctx) && g.Lookup(r.tenant.account.Name, r.to.Stream) == nil {
+		if g.CatchUp(ctx) && g.Lookup(r.svc.Account.Name, r.to.Stream) == nil {
 			r.fail(jsapi.ErrStreamNotFound)
 			return
 		}
@@ -141,19 +75,19 @@ func (r *request) leaveToSuccessor(g *Group) {
 	})
 }
 
-// replace chooses the replicas for a stream's new configuration. Replicas that are no longer needed stay until others
+// chooseReplicas chooses the replicas for a stream's new configuration. Replicas that are no longer needed stay until others
 // have taken their place. leave are servers that the stream has to leave.
-func (e *Engine) replace(next, old *Assignment, leave ...consensus.Node) *jsapi.Error {
-	self := e.cluster.self
-	if most := e.limits.Load().Replicated; most > 0 && max(1, old.Config.Replicas) < min(2, next.Config.Replicas) {
-		count := e.group().countReplicated() // the server that has it may then have one more
+func (pl *Placer) chooseReplicas(next, old *Assignment, leave ...consensus.Node) *jsapi.Error {
+	self := pl.g.net.Self
+	if most := pl.g.member.Quota.Limits().Replicated; most > 0 && max(1, old.Config.Replicas) < min(2, next.Config.Replicas) {
+		count := pl.countReplicated() // the server that has it may then have one more
 		if slices.ContainsFunc(old.Replicas, func(c ReplicaRef) bool { return count[c.Server] >= most }) {
 			return jsapi.ErrInsufficientResources
 		}
 	}
 	have := slices.Clone(old.Replicas)
 	slices.SortStableFunc(have, func(a, b ReplicaRef) int { return cmp.Compare(whether(a.Server != self), whether(b.Server != self)) })
-	chosen, err := e.place(next.Config, have, max(0, old.Config.MaxBytes), leave...)
+	chosen, err := pl.place(next.Config, have, max(0, old.Config.MaxBytes), leave...)
 	if err != nil {
 		return err
 	}
@@ -171,7 +105,7 @@ func (e *Engine) replace(next, old *Assignment, leave ...consensus.Node) *jsapi.
 	if slices.Equal(next.Replicas, old.Replicas) {
 		return nil
 	}
-	if old.InitialVoters == nil && old.Config.Storage == jsapi.MemoryStorage && !e.group().Upgraded() {
+	if old.InitialVoters == nil && old.Config.Storage == jsapi.MemoryStorage && !pl.g.Upgraded() {
 		return jsapi.ErrStreamUpdate.With("a stream in memory with one replica cannot move or get others before all servers have been upgraded")
 	}
 	if old.InitialVoters == nil {
@@ -188,21 +122,6 @@ func whether(is bool) int {
 		return 1
 	}
 	return 0
-}
-
-// deleteClustered deletes a stream of the cluster.
-func (r *request) deleteClustered(g *Group) {
-	t, a := r.tenant, g.Lookup(r.tenant.account.Name, r.to.Stream)
-	if a == nil {
-		r.fail(jsapi.ErrStreamNotFound)
-		return
-	}
-	if err := g.DeleteStream(a); err != nil {
-		r.fail(refusalOf(err, jsapi.ErrStreamDelete))
-		return
-	}
-	t.client.Publish(jsapi.SubjectStreamDeleted+a.Config.Name, "", nil, t.streamAction("delete", a.Config.Name))
-	r.answer(&jsapi.Done{Response: r.head(nil), Success: true})
 }
 
 // DeleteStream makes the servers agree that a stream is deleted.
@@ -224,31 +143,10 @@ const (
 // hdrRevision asks a leader to answer only once it has a certain revision of the stream's configuration.
 const hdrRevision = "Dunlin-Revision"
 
-// answerFromLeader responds with the info from the stream's leader. It does not block other calls.
-func (r *request) answerFromLeader(a *Assignment, created bool) {
-	started := r.tenant.engine.tasks.Go("ask a leader", func(ctx context.Context) {
-		ctx, cancel := context.WithTimeout(ctx, leaderMax)
-		defer cancel()
-		info := r.tenant.askLeader(ctx, a)
-		switch {
-		case info == nil:
-			r.fail(jsapi.ErrClusterNotAvail)
-		case created:
-			info.Domain = "" // the form that clients know
-			r.answer(&jsapi.StreamCreateResponse{Response: r.head(nil), StreamInfo: info, DidCreate: true})
-		default:
-			r.answer(&jsapi.StreamResponse{Response: r.head(nil), StreamInfo: info})
-		}
-	})
-	if !started {
-		r.fail(jsapi.ErrClusterNotAvail)
-	}
-}
-
 // askLeader gets a stream's info from its leader, nil if none answers.
-func (t *tenant) askLeader(ctx context.Context, e *Assignment) *jsapi.StreamInfo {
+func (s *Service) askLeader(ctx context.Context, e *Assignment) *jsapi.StreamInfo {
 	answers, reply := make(chan *jsapi.StreamInfo, 1), "_INBOX."+newID()
-	sub := t.client.Subscribe(reply, "", func(m *local.Msg) {
+	sub := s.Client.Subscribe(reply, "", func(m *local.Msg) {
 		var a jsapi.StreamInfoResponse
 		// a server may still have a deleted stream of that name
 		if json.Unmarshal(m.Payload, &a) == nil && a.Error == nil && a.StreamInfo != nil && a.Created.Equal(e.Created) {
@@ -261,7 +159,7 @@ func (t *tenant) askLeader(ctx context.Context, e *Assignment) *jsapi.StreamInfo
 	defer sub.Unsubscribe()
 	header := []byte("NATS/1.0\r\n" + hdrRevision + ": " + strconv.FormatUint(e.Revision, 10) + "\r\n\r\n")
 	for again := leaderAgain; ; again = min(2*again, time.Second) {
-		t.client.Request(t.engine.call("$JS.API.STREAM.INFO."+e.Config.Name), reply, header, nil)
+		s.Client.Request(s.Env.call("$JS.API.STREAM.INFO."+e.Config.Name), reply, header, nil)
 		wait := time.NewTimer(again)
 		select {
 		case info := <-answers:
@@ -275,22 +173,19 @@ func (t *tenant) askLeader(ctx context.Context, e *Assignment) *jsapi.StreamInfo
 	}
 }
 
-// outdated reports whether the requester knows a newer configuration than this stream has.
-func (r *request) outdated(p *Partition) bool {
-	want, err := strconv.ParseUint(string(wire.Field(r.msg.Header, hdrRevision)), 10, 64)
-	return err == nil && (p.assignment.Load().Revision < want || !p.settings.inLog(p.assignment.Load()))
-}
+// Placer decides which servers get the replicas of a stream. The rules are in core/placement.
+type Placer struct{ g *Group }
 
 // place chooses the servers for the replicas of a stream. have are the existing replicas, the leader's first.
-func (e *Engine) place(config *jsapi.StreamConfig, have []ReplicaRef, reserved int64, leave ...consensus.Node) ([]ReplicaRef, *jsapi.Error) {
-	return e.placeNear(e.identity().Cluster, config, have, reserved, leave...)
+func (pl *Placer) place(config *jsapi.StreamConfig, have []ReplicaRef, reserved int64, leave ...consensus.Node) ([]ReplicaRef, *jsapi.Error) {
+	return pl.placeNear(pl.g.net.clusterName(), config, have, reserved, leave...)
 }
 
 // placeNear is place for a stream that belongs in a certain cluster, unless its configuration names another one.
-func (e *Engine) placeNear(cluster string, config *jsapi.StreamConfig, have []ReplicaRef, reserved int64, leave ...consensus.Node) ([]ReplicaRef, *jsapi.Error) {
+func (pl *Placer) placeNear(cluster string, config *jsapi.StreamConfig, have []ReplicaRef, reserved int64, leave ...consensus.Node) ([]ReplicaRef, *jsapi.Error) {
 	want := placement.Want{
-		Replicas: max(1, config.Replicas), Near: cluster, UniqueTag: e.o.Members.UniqueTag,
-		MaxBytes: config.MaxBytes, Reserved: reserved, ReplicatedMax: e.limits.Load().Replicated,
+		Replicas: max(1, config.Replicas), Near: cluster, UniqueTag: pl.g.net.UniqueTag,
+		MaxBytes: config.MaxBytes, Reserved: reserved, ReplicatedMax: pl.g.member.Quota.Limits().Replicated,
 	}
 	if len(leave) > 0 { // a stream that has lost a server needs a new one more than the limit matters
 		want.ReplicatedMax = 0
@@ -305,7 +200,7 @@ func (e *Engine) placeNear(cluster string, config *jsapi.StreamConfig, have []Re
 	for i, c := range have {
 		numbers[i] = uint64(c.Server)
 	}
-	chosen, err := placement.Choose(e.candidates(config.Storage), want, numbers)
+	chosen, err := placement.Choose(pl.candidates(config.Storage), want, numbers)
 	var refused *jsapi.Error
 	if errors.As(err, &refused) {
 		return nil, refused
@@ -321,13 +216,13 @@ func (e *Engine) placeNear(cluster string, config *jsapi.StreamConfig, have []Re
 }
 
 // candidates are the servers that may store streams. Those of other groups may not do so yet.
-func (e *Engine) candidates(storage jsapi.Storage) (list []placement.Server) {
-	g := e.group()
-	replicated := g.countReplicated()
-	there := slices.DeleteFunc(e.present(), func(p Peer) bool { return p.Meta != g.id })
+func (pl *Placer) candidates(storage jsapi.Storage) (list []placement.Server) {
+	g := pl.g
+	replicated := pl.countReplicated()
+	there := slices.DeleteFunc(pl.g.member.present(), func(p Peer) bool { return p.Meta != g.id })
 	for _, p := range there {
-		if p.Node == e.cluster.self {
-			p.Free, p.FreeMemory = e.unreserved()
+		if p.Node == pl.g.net.Self {
+			p = g.member.Host.Self()
 		}
 		free := p.Free
 		if storage == jsapi.MemoryStorage {
@@ -344,12 +239,12 @@ func (e *Engine) candidates(storage jsapi.Storage) (list []placement.Server) {
 }
 
 // countReplicated counts the streams with several replicas that each server has.
-func (g *Group) countReplicated() map[consensus.Node]int {
+func (pl *Placer) countReplicated() map[consensus.Node]int {
 	count := map[consensus.Node]int{}
-	if g.engine.limits.Load().Replicated == 0 {
+	if pl.g.member.Quota.Limits().Replicated == 0 {
 		return count // there is no limit
 	}
-	for _, a := range g.Streams() {
+	for _, a := range pl.g.Streams() {
 		if a.Config.Replicas > 1 {
 			for _, c := range slices.Concat(a.Replicas, a.Leaving) {
 				count[c.Server]++
@@ -357,18 +252,4 @@ func (g *Group) countReplicated() map[consensus.Node]int {
 		}
 	}
 	return count
-}
-
-// configs are the configurations of all streams of the account, on any server.
-func (t *tenant) configs() (list []*jsapi.StreamConfig) {
-	if g := t.engine.group(); g != nil {
-		for _, a := range g.List(t.account.Name) {
-			list = append(list, a.Config)
-		}
-		return list
-	}
-	for _, p := range t.list() {
-		list = append(list, p.assignment.Load().Config)
-	}
-	return list
 }

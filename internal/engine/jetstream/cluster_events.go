@@ -9,11 +9,11 @@ import (
 )
 
 // system is the account in which operators receive the events of all other accounts; nil if it is not served.
-func (e *Engine) system() *tenant {
+func (e *Env) system() *Tenant {
 	e.mu.RLock()
 	defer e.mu.RUnlock()
 	for _, t := range e.tenants {
-		if t.account.IsSystem {
+		if t.Account.IsSystem {
 			return t
 		}
 	}
@@ -29,17 +29,17 @@ type advisories struct {
 // publishStream publishes an event about a stream in the stream's account, and in the system account with the account's
 // name. event creates it for each of them.
 func (ad *advisories) publishStream(subject string, event func(account string) any) {
-	ad.publishBoth(subject+ad.p.name, event)
+	ad.publishBoth(subject+ad.p.Name, event)
 }
 
 // publishBoth is publishStream with the complete subject.
 func (ad *advisories) publishBoth(subject string, event func(account string) any) {
 	p := ad.p
-	if p.tenant.listens(subject) {
-		p.tenant.client.Publish(subject, "", nil, marshal(event("")))
+	if p.Tenant.listens(subject) {
+		p.Tenant.Client.Publish(subject, "", nil, jsapi.Encode(event("")))
 	}
-	if t := p.engine.system(); t != nil && t.listens(subject) {
-		t.client.Publish(subject, "", nil, marshal(event(p.tenant.account.Name)))
+	if t := p.env.system(); t != nil && t.listens(subject) {
+		t.Client.Publish(subject, "", nil, jsapi.Encode(event(p.Tenant.Account.Name)))
 	}
 }
 
@@ -49,18 +49,18 @@ const firstElectionWithin = 10 * time.Second
 // streamLeader publishes that this server now leads the stream. It runs in the loop.
 func (ad *advisories) streamLeader() {
 	p := ad.p
-	log := p.log.Load()
+	log := p.Log()
 	if log == nil {
 		return
 	}
-	if time.Since(p.assignment.Load().Created) > firstElectionWithin {
-		p.engine.takenOver.Add(1)
+	if time.Since(p.Assignment().Created) > firstElectionWithin {
+		p.env.TakenOver.Add(1)
 	}
 	e := newEvent(jsapi.TypeStreamLeader)
 	ad.publishStream(jsapi.SubjectStreamLeader, func(account string) any {
 		return &jsapi.GroupLeader{
-			Event: e, Account: account, Stream: p.name, Leader: p.engine.o.Server,
-			Replicas: p.engine.peers(log.Status(), p.assignment.Load().Locations()), Domain: p.engine.o.Domain,
+			Event: e, Account: account, Stream: p.Name, Leader: p.env.Server,
+			Replicas: p.env.Net.peers(log.Status(), p.Assignment().Locations()), Domain: p.env.Domain,
 		}
 	})
 }
@@ -79,12 +79,12 @@ func (ad *advisories) severalReplicas(c *jsapi.ConsumerConfig) bool {
 // consumer is new. It runs in the loop.
 func (ad *advisories) consumerLeader(name string, config *jsapi.ConsumerConfig) {
 	p := ad.p
-	if log := p.log.Load(); log != nil && ad.severalReplicas(config) {
+	if log := p.Log(); log != nil && ad.severalReplicas(config) {
 		e := newEvent(jsapi.TypeConsumerLeader)
-		ad.publishBoth(jsapi.SubjectConsumerLeader+p.name+"."+name, func(account string) any {
+		ad.publishBoth(jsapi.SubjectConsumerLeader+p.Name+"."+name, func(account string) any {
 			return &jsapi.GroupLeader{
-				Event: e, Account: account, Stream: p.name, Consumer: name, Leader: p.engine.o.Server,
-				Replicas: p.engine.peers(log.Status(), p.assignment.Load().Locations()), Domain: p.engine.o.Domain,
+				Event: e, Account: account, Stream: p.Name, Consumer: name, Leader: p.env.Server,
+				Replicas: p.env.Net.peers(log.Status(), p.Assignment().Locations()), Domain: p.env.Domain,
 			}
 		})
 	}
@@ -93,17 +93,17 @@ func (ad *advisories) consumerLeader(name string, config *jsapi.ConsumerConfig) 
 // quorumLostAfter is how long a stream that this server has led may have no leader before that is reported.
 const quorumLostAfter = 2 * time.Second
 
-// quorumLost publishes that a stream has no leader, if most of its servers cannot be reached. It is called periodically.
+// QuorumLost publishes that a stream has no leader, if most of its servers cannot be reached. It is called periodically.
 func (ad *advisories) quorumLost() {
 	p := ad.p
-	since, log := ad.lostAt.Load(), p.log.Load()
+	since, log := ad.lostAt.Load(), p.Log()
 	if since == 0 || log == nil || p.now()-since < int64(quorumLostAfter) {
 		return
 	}
 	ad.lostAt.Store(0)
-	status, servers, there := log.Status(), p.assignment.Load().Locations(), 0
+	status, servers, there := log.Status(), p.Assignment().Locations(), 0
 	for _, n := range status.Members.Voters {
-		if p.engine.up(servers[n]) {
+		if p.env.Net.up(servers[n]) {
 			there++
 		}
 	}
@@ -112,7 +112,7 @@ func (ad *advisories) quorumLost() {
 	}
 	e := newEvent(jsapi.TypeStreamQuorumLost)
 	ad.publishStream(jsapi.SubjectStreamQuorumLost, func(account string) any {
-		return &jsapi.QuorumLost{Event: e, Account: account, Stream: p.name, Replicas: p.engine.peers(status, servers), Domain: p.engine.o.Domain}
+		return &jsapi.QuorumLost{Event: e, Account: account, Stream: p.Name, Replicas: p.env.Net.peers(status, servers), Domain: p.env.Domain}
 	})
 	p.Do(func() { ad.consumersLost(status) })
 }
@@ -128,50 +128,25 @@ func (ad *advisories) consumersLost(status consensus.Status) {
 			continue
 		}
 		e := newEvent(jsapi.TypeConsumerQuorumLost)
-		ad.publishBoth(jsapi.SubjectConsumerQuorumLost+p.name+"."+name, func(account string) any {
+		ad.publishBoth(jsapi.SubjectConsumerQuorumLost+p.Name+"."+name, func(account string) any {
 			return &jsapi.QuorumLost{
-				Event: e, Account: account, Stream: p.name, Consumer: name, Replicas: p.engine.peers(status, p.assignment.Load().Locations()), Domain: p.engine.o.Domain,
+				Event: e, Account: account, Stream: p.Name, Consumer: name, Replicas: p.env.Net.peers(status, p.Assignment().Locations()), Domain: p.env.Domain,
 			}
 		})
 	}
 }
 
-// watchStreams looks for streams that have lost their leader.
-func (g *Group) watchStreams() {
-	e := g.engine
-	var lost, followed []*Partition
-	e.mu.RLock()
-	for _, p := range e.byID {
-		if p.advisories.lostAt.Load() != 0 {
-			lost = append(lost, p)
-		}
-		if !p.leads.Load() && p.assignment.Load().Config.AllowDirect {
-			followed = append(followed, p)
-		}
+// adviseLeader publishes that this server is the meta leader, unless it has done so in this term. It returns the last
+// term that was announced.
+func (rc *reconciler) adviseLeader(g *Group, advised uint64) uint64 {
+	if !g.IsLeader() {
+		return advised
 	}
-	e.mu.RUnlock()
-	for _, p := range lost {
-		p.advisories.quorumLost()
+	status, n := g.Log().Status(), rc.env.Net
+	if status.Term != advised {
+		rc.env.adviseSystem(jsapi.SubjectDomainLeader, &jsapi.DomainLeader{
+			Event: newEvent(jsapi.TypeDomainLeader), Leader: peerID(n.Self), Replicas: n.peers(status, nil), Cluster: n.clusterName(), Domain: rc.o.Domain,
+		})
 	}
-	for _, p := range followed {
-		p.directGets.coverForLeader()
-	}
-}
-
-// streamLeader publishes, once in each term, that this server is the meta leader. It is called periodically.
-func (g *Group) adviseLeader() {
-	if !g.leads.Load() {
-		return
-	}
-	status := g.log.Status()
-	if status.Term == g.advisedTerm {
-		return
-	}
-	g.advisedTerm = status.Term
-	e := g.engine
-	if t := e.system(); t != nil && t.listens(jsapi.SubjectDomainLeader) {
-		t.client.Publish(jsapi.SubjectDomainLeader, "", nil, marshal(&jsapi.DomainLeader{
-			Event: newEvent(jsapi.TypeDomainLeader), Leader: peerID(e.cluster.self), Replicas: e.peers(status, nil), Cluster: e.clusterName(), Domain: e.o.Domain,
-		}))
-	}
+	return status.Term
 }

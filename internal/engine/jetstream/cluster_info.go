@@ -20,16 +20,14 @@ func (g *Group) Server(node consensus.Node) *Server {
 }
 
 // serverName is the name that users know for a server.
-func (e *Engine) serverName(node consensus.Node) string {
-	if node == e.cluster.self {
-		return e.o.Server
+func (n *Network) serverName(node consensus.Node) string {
+	if node == n.Self {
+		return n.Name
 	}
-	if g := e.group(); g != nil {
-		if s := g.Server(node); s != nil {
-			return s.Name
-		}
+	if name := n.NameOf(node); name != "" {
+		return name
 	}
-	for _, p := range e.o.Members.Peers() { // it may be new
+	for _, p := range n.Peers() { // it may be new
 		if p.Node == node {
 			return p.Name
 		}
@@ -41,8 +39,8 @@ func (e *Engine) serverName(node consensus.Node) string {
 func peerID(node consensus.Node) string { return jsapi.Hash(strconv.FormatUint(uint64(node), 16)) }
 
 // publicID is the id that a running server has in INFO, otherwise its number.
-func (e *Engine) publicID(node consensus.Node) string {
-	for _, p := range e.o.Members.Peers() {
+func (n *Network) publicID(node consensus.Node) string {
+	for _, p := range n.Peers() {
 		if p.Node == node && p.ID != "" {
 			return p.ID
 		}
@@ -51,12 +49,12 @@ func (e *Engine) publicID(node consensus.Node) string {
 }
 
 // up reports whether another server can be reached.
-func (e *Engine) up(node consensus.Node) bool {
-	return node == e.cluster.self || slices.ContainsFunc(e.o.Members.Peers(), func(p Peer) bool { return p.Node == node })
+func (n *Network) up(node consensus.Node) bool {
+	return node == n.Self || slices.ContainsFunc(n.Peers(), func(p Peer) bool { return p.Node == node })
 }
 
-func (e *Engine) clusterName() string {
-	if name := e.o.Members.Cluster; name != nil {
+func (n *Network) clusterName() string {
+	if name := n.Cluster; name != nil {
 		return name()
 	}
 	return ""
@@ -68,13 +66,13 @@ func raftGroup(id journal.ID, config *jsapi.StreamConfig) string {
 }
 
 // peers describes the members of a group, whose servers are given. Only the leader knows how far each one is.
-func (e *Engine) peers(status consensus.Status, servers map[consensus.Node]consensus.Node) (list []*jsapi.PeerInfo) {
+func (n *Network) peers(status consensus.Status, servers map[consensus.Node]consensus.Node) (list []*jsapi.PeerInfo) {
 	of := func(replica consensus.Node) *jsapi.PeerInfo {
 		server, ok := servers[replica]
 		if !ok {
 			server = replica // as in the meta group
 		}
-		return &jsapi.PeerInfo{Name: e.serverName(server), Peer: peerID(server), Offline: !e.up(server), Current: replica == status.Leader}
+		return &jsapi.PeerInfo{Name: n.serverName(server), Peer: peerID(server), Offline: !n.up(server), Current: replica == status.Leader}
 	}
 	for _, r := range status.Replicas {
 		p := of(r.Replica)
@@ -86,8 +84,8 @@ func (e *Engine) peers(status consensus.Status, servers map[consensus.Node]conse
 	}
 	if status.Replicas == nil {
 		for _, nodes := range [...][]consensus.Node{status.Members.Voters, status.Members.Learners} {
-			for _, n := range nodes {
-				list = append(list, of(n))
+			for _, member := range nodes {
+				list = append(list, of(member))
 			}
 		}
 	}
@@ -103,23 +101,23 @@ func without(list []*jsapi.PeerInfo, server consensus.Node) []*jsapi.PeerInfo {
 
 // ClusterInfo describes which server leads the stream, and how far the others are; nil if this server is not in a cluster.
 func (p *Partition) ClusterInfo() *jsapi.ClusterInfo {
-	e := p.engine
-	if e.cluster == nil {
+	e := p.env
+	if e.Net == nil {
 		return nil
 	}
-	info, log, a := &jsapi.ClusterInfo{Name: e.clusterName(), Leader: e.o.Server}, p.log.Load(), p.assignment.Load()
-	if log == nil || len(a.Replicas) == 1 && a.Move == nil && p.leads.Load() {
+	info, log, a := &jsapi.ClusterInfo{Name: e.Net.clusterName(), Leader: e.Server}, p.Log(), p.Assignment()
+	if log == nil || len(a.Replicas) == 1 && a.Move == nil && p.IsLeader() {
 		return info // there are no other replicas
 	}
 	status, servers := log.Status(), a.Locations()
 	info.RaftGroup, info.Leader = raftGroup(a.ID, a.Config), ""
 	if status.Leader != 0 {
-		info.Leader = e.serverName(servers[status.Leader])
+		info.Leader = e.Net.serverName(servers[status.Leader])
 	}
 	if since := p.ledSince.Load(); since > 0 {
 		info.LeaderSince = new(time.Unix(0, since).UTC())
 	}
-	info.Replicas = without(e.peers(status, servers), e.cluster.self)
+	info.Replicas = without(e.Net.peers(status, servers), e.Net.Self)
 	if a.Move != nil {
 		info.Desired = e.desired(info.Name, a)
 	}
@@ -136,9 +134,8 @@ func (p *Partition) consumerClusterInfo(c *jsapi.ConsumerConfig) *jsapi.ClusterI
 }
 
 // alternates lists a stream and its mirrors, if it has any: clients may read from each of them.
-func (p *Partition) alternates() (list []jsapi.StreamAlternate) {
-	e := p.engine
-	g := e.group()
+func (s *Service) alternates(p *Partition) (list []jsapi.StreamAlternate) {
+	g := s.group()
 	if g == nil {
 		return nil
 	}
@@ -148,10 +145,10 @@ func (p *Partition) alternates() (list []jsapi.StreamAlternate) {
 		}
 		return c.Name
 	}
-	mine := origin(p.assignment.Load().Config)
-	for _, other := range g.List(p.tenant.account.Name) {
+	mine := origin(p.Assignment().Config)
+	for _, other := range s.streams() {
 		if origin(other.Config) == mine {
-			list = append(list, jsapi.StreamAlternate{Name: other.Config.Name, Domain: e.o.Domain, Cluster: g.ClusterOf(other)})
+			list = append(list, jsapi.StreamAlternate{Name: other.Config.Name, Domain: s.Env.Domain, Cluster: g.ClusterOf(other)})
 		}
 	}
 	if len(list) < 2 {
@@ -168,18 +165,18 @@ func (g *Group) ClusterOf(a *Assignment) string {
 	if at := g.state.Servers[a.Replicas[0].Server]; at != nil {
 		return at.Cluster
 	}
-	return g.engine.clusterName() // it may just have been removed
+	return g.net.clusterName() // it may just have been removed
 }
 
 // desired describes where a stream is moving to.
-func (e *Engine) desired(cluster string, a *Assignment) *jsapi.DesiredCluster {
+func (e *Env) desired(cluster string, a *Assignment) *jsapi.DesiredCluster {
 	m := a.Move
 	d := &jsapi.DesiredCluster{
 		Created: m.Since, Name: cluster, Origin: &jsapi.DesiredOrigin{Replicas: len(m.From), Placement: m.Placement},
 		Status: &jsapi.DesiredStatus{Type: "catchup", Description: "waiting for desired peers to catch up"},
 	}
 	for _, c := range a.Replicas {
-		d.Replicas = append(d.Replicas, &jsapi.DesiredPeer{Name: e.serverName(c.Server), Offline: !e.up(c.Server), Peer: peerID(c.Server)})
+		d.Replicas = append(d.Replicas, &jsapi.DesiredPeer{Name: e.Net.serverName(c.Server), Offline: !e.Net.up(c.Server), Peer: peerID(c.Server)})
 	}
 	return d
 }

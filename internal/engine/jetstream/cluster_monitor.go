@@ -13,17 +13,17 @@ import (
 
 // Describe returns the meta group for monitoring.
 func (g *Group) Describe() *sysapi.MetaCluster {
-	e, status := g.engine, g.log.Status()
+	m, status := g.member, g.log.Status()
 	c := &sysapi.MetaCluster{
-		Name: e.clusterName(), Replicas: without(e.peers(status, nil), e.cluster.self), ClusterSize: len(status.Members.Voters) + len(status.Members.Learners),
-		Quorum: len(status.Members.Voters)/2 + 1, Pending: int(status.Committed - status.Applied), Leads: g.leads.Load(),
+		Name: m.net.clusterName(), Replicas: without(m.net.peers(status, nil), m.net.Self), ClusterSize: len(status.Members.Voters) + len(status.Members.Learners),
+		Quorum: len(status.Members.Voters)/2 + 1, Pending: int(status.Committed - status.Applied), Leads: g.IsLeader(),
 	}
 	if status.Leader != 0 {
-		c.Leader, c.Peer = e.serverName(status.Leader), peerID(status.Leader)
+		c.Leader, c.Peer = m.net.serverName(status.Leader), peerID(status.Leader)
 	}
 	for _, s := range g.Servers() {
-		if !status.Members.Has(s.Node) && s.Node != e.cluster.self { // it has been lost but not removed yet, or it is new
-			c.Replicas = append(c.Replicas, &jsapi.PeerInfo{Name: s.Name, Peer: peerID(s.Node), Offline: !e.up(s.Node)})
+		if !status.Members.Has(s.Node) && s.Node != m.net.Self { // it has been lost but not removed yet, or it is new
+			c.Replicas = append(c.Replicas, &jsapi.PeerInfo{Name: s.Name, Peer: peerID(s.Node), Offline: !m.net.up(s.Node)})
 		}
 	}
 	return c
@@ -32,7 +32,7 @@ func (g *Group) Describe() *sysapi.MetaCluster {
 // Raftz returns the groups of an account that this server takes part in. Without an account, these are the groups of
 // the servers themselves. It returns nil if this server is not in a cluster.
 func (e *Engine) Raftz(account, group string) sysapi.Raftz {
-	if e.cluster == nil {
+	if e.env.Net == nil {
 		return nil
 	}
 	out := sysapi.Raftz{}
@@ -45,20 +45,18 @@ func (e *Engine) Raftz(account, group string) sysapi.Raftz {
 		}
 		out[account][name] = g
 	}
-	if m, t := e.group(), e.system(); m != nil && t != nil && (account == "" || account == t.account.Name) {
-		add(t.account.Name, "_meta_", e.raftGroup(m.log, nil))
+	if m, t := e.member.group(), e.env.system(); m != nil && t != nil && (account == "" || account == t.Account.Name) {
+		add(t.Account.Name, "_meta_", e.env.Net.raftGroup(m.Log(), nil))
 	}
-	e.mu.RLock()
-	t := e.tenants[account]
-	e.mu.RUnlock()
+	t := e.env.Tenant(account)
 	if t == nil {
 		return out
 	}
-	for _, p := range t.list() {
-		if log := p.log.Load(); log != nil {
-			a := p.assignment.Load()
-			g := e.raftGroup(log, a.Locations())
-			if since := p.ledSince.Load(); since > 0 {
+	for _, p := range t.Partitions() {
+		if log := p.Log(); log != nil {
+			a := p.Assignment()
+			g := e.env.Net.raftGroup(log, a.Locations())
+			if since := p.LedSince(); since > 0 {
 				g.LeaderSince = new(time.Unix(0, since).UTC())
 			}
 			add(account, raftGroup(a.ID, a.Config), g)
@@ -67,10 +65,10 @@ func (e *Engine) Raftz(account, group string) sysapi.Raftz {
 	return out
 }
 
-func (e *Engine) raftGroup(log *consensus.Log, servers map[consensus.Node]consensus.Node) *sysapi.RaftGroup {
+func (n *Network) raftGroup(log *consensus.Log, servers map[consensus.Node]consensus.Node) *sysapi.RaftGroup {
 	status := log.Status()
 	g := &sysapi.RaftGroup{
-		ID: peerID(e.cluster.self), State: sysapi.RaftFollower, Size: len(status.Members.Voters), Quorum: len(status.Members.Voters)/2 + 1,
+		ID: peerID(n.Self), State: sysapi.RaftFollower, Size: len(status.Members.Voters), Quorum: len(status.Members.Voters)/2 + 1,
 		Committed: status.Committed, Applied: status.Applied, Term: status.Term, LastIndex: status.Last, Peers: map[string]sysapi.RaftPeer{},
 	}
 	server := func(replica consensus.Node) consensus.Node {
@@ -84,9 +82,9 @@ func (e *Engine) raftGroup(log *consensus.Log, servers map[consensus.Node]consen
 			g.State = sysapi.RaftLeader
 		}
 	}
-	for _, n := range slices.Concat(status.Members.Voters, status.Members.Learners) {
-		if at := server(n); at != e.cluster.self {
-			g.Peers[peerID(at)] = sysapi.RaftPeer{Name: e.serverName(at), Known: true}
+	for _, member := range slices.Concat(status.Members.Voters, status.Members.Learners) {
+		if at := server(member); at != n.Self {
+			g.Peers[peerID(at)] = sysapi.RaftPeer{Name: n.serverName(at), Known: true}
 		}
 	}
 	for _, r := range status.Replicas {
@@ -100,23 +98,29 @@ func (e *Engine) raftGroup(log *consensus.Log, servers map[consensus.Node]consen
 	return g
 }
 
-// behind are the streams that this server leads, and whose replica on the given server is not current.
-func (e *Engine) behind(server consensus.Node) (names []string) {
-	for _, t := range e.enabled() {
-		for _, p := range t.list() {
-			log := p.log.Load()
-			if log == nil || !p.leads.Load() {
+// behindCall asks, with true, which streams have a replica on the asking server that is not current. The response has
+// their names.
+type behindCall[T any] struct {
+	Behind T `json:"behind,omitempty"`
+}
+
+// behind lists the streams that this server leads, and whose replica on the given server is not current.
+func (e *Engine) behind(server consensus.Node, _ *behindCall[bool]) (list behindCall[[]string]) {
+	for _, t := range e.env.enabled() {
+		for _, p := range t.Partitions() {
+			log := p.Log()
+			if log == nil || !p.IsLeader() {
 				continue
 			}
-			servers := p.assignment.Load().Locations()
+			servers := p.Assignment().Locations()
 			for _, r := range log.Status().Replicas {
 				if servers[r.Replica] == server && !current(r) {
-					names = append(names, t.account.Name+" > "+p.name)
+					list.Behind = append(list.Behind, t.Account.Name+" > "+p.Name)
 				}
 			}
 		}
 	}
-	return names
+	return list
 }
 
 // healthMax is how long other servers may take to report what this one is missing.
@@ -125,17 +129,17 @@ const healthMax = time.Second
 // ClusterHealth looks for replicas on this server that are missing or not current. If there are none, the next server
 // may be restarted. With metaOnly, it only checks the meta group. Where nats-server has a text, this is the same.
 func (e *Engine) ClusterHealth(metaOnly bool) *sysapi.HealthFault {
-	if e.cluster == nil {
+	if e.env.Net == nil {
 		return nil
 	}
 	fault := func(format string, args ...any) *sysapi.HealthFault {
 		return &sysapi.HealthFault{Type: sysapi.HealthJetStream, Error: fmt.Sprintf(format, args...)}
 	}
-	if e.cluster.removed.Load() {
+	if e.member.WasRemoved() {
 		return fault("this server was removed from the cluster; start it with an empty store_dir")
 	}
-	g := e.group()
-	if g == nil || g.log.Leader() == 0 {
+	g := e.member.group()
+	if g == nil || g.Log().Leader() == 0 {
 		return fault("JetStream has not established contact with a meta leader")
 	}
 	ctx, cancel := context.WithTimeout(e.tasks.Context(), healthMax)
@@ -146,29 +150,29 @@ func (e *Engine) ClusterHealth(metaOnly bool) *sysapi.HealthFault {
 	if metaOnly {
 		return nil
 	}
-	if why := g.missingReplicas(); why != "" {
+	if why := g.Losses.MissingReplicas(func(a *Assignment) bool { return e.Serves(a.Account) && e.env.Partition(a.ID) == nil }); why != "" {
 		return fault("%s", why)
 	}
 	leaders := map[consensus.Node]bool{} // they have to report how far this server is
-	for _, t := range e.enabled() {
-		for _, p := range t.list() {
-			if p.Replicated() && p.fault.Load() != nil { // its leader only knows that the log is complete
-				return fault("JetStream stream '%s > %s' is not current", t.account.Name, p.name)
+	for _, t := range e.env.enabled() {
+		for _, p := range t.Partitions() {
+			if p.Replicated() && p.Fault() != nil { // its leader only knows that the log is complete
+				return fault("JetStream stream '%s > %s' is not current", t.Account.Name, p.Name)
 			}
-			log := p.log.Load()
-			if log == nil || p.leads.Load() {
+			log := p.Log()
+			if log == nil || p.IsLeader() {
 				continue
 			}
 			leader := log.Leader()
 			if leader == 0 {
-				return fault("JetStream stream '%s > %s' is not current", t.account.Name, p.name)
+				return fault("JetStream stream '%s > %s' is not current", t.Account.Name, p.Name)
 			}
-			leaders[p.assignment.Load().Locations()[leader]] = true
+			leaders[p.Assignment().Locations()[leader]] = true
 		}
 	}
 	var behind []string
-	e.askOthers(ctx, question{Behind: true}, func(f *finding) bool {
-		delete(leaders, f.From)
+	Ask(ctx, e.env.Net, e.env.Net.Others(), behindCall[bool]{true}, func(from consensus.Node, f *behindCall[[]string]) bool {
+		delete(leaders, from)
 		behind = append(behind, f.Behind...)
 		return len(behind) > 0
 	})
@@ -176,7 +180,7 @@ func (e *Engine) ClusterHealth(metaOnly bool) *sysapi.HealthFault {
 		return fault("JetStream stream '%s' is not current", behind[0])
 	}
 	for server := range leaders {
-		return fault("server %s leads streams that are here, and does not answer", e.serverName(server))
+		return fault("server %s leads streams that are here, and does not answer", e.env.Net.serverName(server))
 	}
 	return nil
 }

@@ -66,7 +66,7 @@ func (l *leader) startConsumer(now int64, of *replica.Consumer) {
 
 // setAckPrefix sets the subjects at which clients acknowledge messages.
 func (c *Consumer) setAckPrefix() {
-	c.prefix = jsapi.Scoped(jsapi.AckPrefix(c.p.name, c.Name), c.p.tenant.replyScope())
+	c.prefix = jsapi.Scoped(jsapi.AckPrefix(c.p.Name, c.Name), c.p.Tenant.replyScope())
 }
 
 // end stops delivering. Clients that are waiting for messages receive the reason.
@@ -110,7 +110,7 @@ func (c *Consumer) Removed() { c.end(consumer.ConsumerDeleted) }
 // watchInterest notifies the consumer when clients subscribe to its deliver subject, or stop.
 func (c *Consumer) watchInterest() {
 	if to := c.Saved.Config.DeliverSubject; to != "" {
-		c.watch = c.p.tenant.account.Watch(to, func() { c.p.inbox.noteInterest(c) })
+		c.watch = c.p.Tenant.Account.Watch(to, func() { c.p.inbox.noteInterest(c) })
 	}
 }
 
@@ -118,7 +118,7 @@ func (c *Consumer) watchInterest() {
 func (c *Consumer) bind(now int64) {
 	if to := c.Saved.Config.DeliverSubject; to != "" {
 		_, api := jsapi.ParseAddress(to) // streams may not send API requests
-		c.bound = !api && c.p.tenant.hasReceiver(to, c.Saved.Config.DeliverGroup)
+		c.bound = !api && c.p.Tenant.hasReceiver(to, c.Saved.Config.DeliverGroup)
 		c.dispatch.Bind(now, c.bound)
 	}
 	c.wake()

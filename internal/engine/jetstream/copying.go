@@ -9,8 +9,10 @@ import (
 	"hash/crc32"
 	"io"
 	"math"
+	"sync"
 	"time"
 
+	"dunlin/internal/base/task"
 	"dunlin/internal/engine/consensus"
 	"dunlin/internal/engine/journal"
 	"dunlin/internal/engine/replica"
@@ -30,38 +32,6 @@ const (
 	frameAudit    = 12
 )
 
-// Receive handles a frame from another member. It returns an error if the frame is invalid.
-func (e *Engine) Receive(frame []byte) error {
-	if len(frame) == 0 {
-		return errors.New("a frame of another server is empty")
-	}
-	body := frame[1:]
-	switch frame[0] {
-	case frameRaft:
-		return e.cluster.groups.Receive(frame)
-	case frameCommand:
-		if g := e.group(); g != nil {
-			return g.receiveCommand(body)
-		}
-		return nil
-	case frameBootstrap:
-		return e.receiveBootstrap(body)
-	case frameInvite:
-		return e.receiveInvitation(body)
-	case frameSnapshot:
-		return e.cluster.transfers.Receive(frame)
-	case frameRepair:
-		return e.repairOther(body)
-	case frameRequest:
-		return e.asked(body)
-	case frameAudit:
-		return e.audited(body)
-	case frameResponse:
-		return e.learn(body)
-	}
-	return fmt.Errorf("a frame of another server has the unknown kind %d", frame[0])
-}
-
 // A replica that needs commands that no journal has any more gets a copy of the whole state. The leader sends it in
 // sections, little endian: a kind (uint8), the length of the contents, and their CRC-32C (uint32 each). The first
 // section is a sectionStream, or a sectionMetadata, which is the only one.
@@ -76,18 +46,22 @@ const (
 )
 
 const (
-	snapshotsMax  = 2         // that a server sends at the same time
-	snapshotChunk = 256 << 10 // read by the stream's loop at once
-	sectionMax    = 1 << 30   // the longest section
-	sectionGrowth = 1 << 20   // a long one is read in steps of this size, so that its length alone takes up no memory
-	sectionLength = 1 + 4 + 4
-
-	snapshotRetry = time.Second // after a failure
+	snapshotsMax  = 2         // how many snapshots a server sends at the same time
+	snapshotChunk = 256 << 10 // how much the loop reads at once
 )
+
+const (
+	sectionMax    = 1 << 30 // the longest section
+	sectionGrowth = 1 << 20 // a long one is read in steps of this size, so that its length alone takes up no memory
+	sectionLength = 1 + 4 + 4
+	snapshotRetry = time.Second // the pause after a failure
+)
+
+var sectionCRC = crc32.MakeTable(crc32.Castagnoli)
 
 func writeSection(w io.Writer, kind byte, body []byte) error {
 	head := binary.LittleEndian.AppendUint32([]byte{kind}, uint32(len(body)))
-	if _, err := w.Write(binary.LittleEndian.AppendUint32(head, crc32.Checksum(body, castagnoli))); err != nil {
+	if _, err := w.Write(binary.LittleEndian.AppendUint32(head, crc32.Checksum(body, sectionCRC))); err != nil {
 		return err
 	}
 	_, err := w.Write(body)
@@ -112,7 +86,7 @@ func readSection(r io.Reader) (kind byte, body []byte, err error) {
 			return 0, nil, err
 		}
 	}
-	if crc32.Checksum(body, castagnoli) != binary.LittleEndian.Uint32(head[5:]) {
+	if crc32.Checksum(body, sectionCRC) != binary.LittleEndian.Uint32(head[5:]) {
 		return 0, nil, errSection
 	}
 	return head[0], body, nil
@@ -120,28 +94,42 @@ func readSection(r io.Reader) (kind byte, body []byte, err error) {
 
 // sendSnapshot sends a state to another replica of a log, and returns the last command that the replica then has, for
 // [consensus.Log.Copied]. write returns the last command in the state.
-func (e *Engine) sendSnapshot(ctx context.Context, l *consensus.Log, to consensus.Node, what string, write func(w io.Writer) (upTo uint64, err error)) (upTo uint64) {
-	err := e.cluster.transfers.Copy(ctx, uint64(l.Server(to)), func(w io.Writer) (err error) {
+func (n *Network) sendSnapshot(ctx context.Context, l *consensus.Log, to consensus.Node, what string, write func(w io.Writer) (upTo uint64, err error)) (upTo uint64) {
+	err := n.transfers.Copy(ctx, uint64(l.Server(to)), func(w io.Writer) (err error) {
 		upTo, err = write(w)
 		return err
 	})
 	if err != nil {
-		e.snapshotFailed(ctx, what, err)
+		n.snapshotFailed(ctx, what, err)
 		return 0
 	}
 	return upTo
 }
 
 // snapshotFailed reports why a copy failed, and waits until it is time for another attempt.
-func (e *Engine) snapshotFailed(ctx context.Context, what string, err error) {
+func (n *Network) snapshotFailed(ctx context.Context, what string, err error) {
 	if ctx.Err() != nil {
 		return
 	}
-	e.log.Warn(fmt.Sprintf("Could not copy %s to a server that has missed too much of it; trying again: %v", what, err))
-	select {
-	case <-time.After(snapshotRetry):
-	case <-ctx.Done():
+	n.Log.Warn(fmt.Sprintf("Could not copy %s to a server that has missed too much of it; trying again: %v", what, err))
+	task.Sleep(ctx, snapshotRetry)
+}
+
+// SnapshotHandler receives a snapshot. first is the content of its first section, and r has the other sections.
+type SnapshotHandler func(ctx context.Context, first []byte, r io.ReadCloser) error
+
+// HandleSnapshot registers the handler for the snapshots that begin with a kind of section.
+func (n *Network) HandleSnapshot(kind byte, handle SnapshotHandler) { n.snapshots[kind] = handle }
+
+func (n *Network) acceptSnapshot(ctx context.Context, _ uint64, r io.ReadCloser) error {
+	kind, body, err := readSection(r)
+	if err != nil {
+		return err
 	}
+	if handle := n.snapshots[kind]; handle != nil {
+		return handle(ctx, body, r)
+	}
+	return errSection
 }
 
 // snapshots sends a partition's state to replicas that are too far behind or damaged, and installs the state that
@@ -154,25 +142,34 @@ type snapshots struct {
 // Behind implements consensus.Source.
 func (sn *snapshots) Behind(l *consensus.Log, to consensus.Node) {
 	p := sn.p
-	e := p.engine
-	if !e.cluster.beginOutgoing(p.id, to) {
+	e := p.env
+	if !e.transfers.beginOutgoing(p.ID, to) {
 		return
 	}
-	e.tasks.Go("copy", func(ctx context.Context) {
+	e.Tasks.Go("copy", func(ctx context.Context) {
 		select {
-		case e.cluster.snapshotSlots <- struct{}{}:
-			upTo, what := uint64(0), fmt.Sprintf("stream %q", p.name)
-			if base, err := e.baseOf(ctx, p.id, l.Server(to)); err == nil {
-				upTo = e.sendSnapshot(ctx, l, to, what, func(w io.Writer) (uint64, error) { return sn.write(ctx, w, l, to, base) })
+		case e.transfers.slots <- struct{}{}:
+			upTo, what := uint64(0), fmt.Sprintf("stream %q", p.Name)
+			if base, err := e.baseOf(ctx, p.ID, l.Server(to)); err == nil {
+				upTo = e.Net.sendSnapshot(ctx, l, to, what, func(w io.Writer) (uint64, error) { return sn.write(ctx, w, l, to, base) })
 			} else {
-				e.snapshotFailed(ctx, what, err)
+				e.Net.snapshotFailed(ctx, what, err)
 			}
-			<-e.cluster.snapshotSlots
-			e.cluster.endOutgoing(p.id, to) // Raft may want another copy immediately
+			<-e.transfers.slots
+			e.transfers.endOutgoing(p.ID, to) // Raft may want another copy immediately
 			l.Copied(to, upTo)
 		case <-ctx.Done():
 		}
 	})
+}
+
+// transfers are the snapshots that a server is sending and receiving.
+type transfers struct {
+	slots chan struct{} // has a slot for each snapshot that may be sent at the same time
+
+	mu       sync.Mutex
+	incoming map[journal.ID]*incoming
+	outgoing map[outgoing]bool
 }
 
 // outgoing is a copy that is being sent to another replica.
@@ -182,12 +179,9 @@ type outgoing struct {
 }
 
 // beginOutgoing registers a copy, unless there already is one, which will report its own result.
-func (s *cluster) beginOutgoing(stream journal.ID, to consensus.Node) bool {
+func (s *transfers) beginOutgoing(stream journal.ID, to consensus.Node) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.outgoing == nil {
-		s.outgoing = map[outgoing]bool{}
-	}
 	d := outgoing{stream, to}
 	if s.outgoing[d] {
 		return false
@@ -196,7 +190,7 @@ func (s *cluster) beginOutgoing(stream journal.ID, to consensus.Node) bool {
 	return true
 }
 
-func (s *cluster) endOutgoing(stream journal.ID, to consensus.Node) {
+func (s *transfers) endOutgoing(stream journal.ID, to consensus.Node) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.outgoing, outgoing{stream, to})
@@ -212,14 +206,24 @@ const (
 
 var errSilentReplica = errors.New("it does not answer")
 
+// baseRequest asks a server what it has of a stream of which it is about to get a snapshot.
+type baseRequest struct {
+	Stream journal.ID `json:"lacks"`
+}
+
+type baseResponse struct {
+	Has       *replica.Base `json:"has,omitempty"`       // nil: the server needs everything
+	Preparing bool          `json:"preparing,omitempty"` // the leader has to ask again
+}
+
 // baseOf asks a server what it has of a stream. The result is nil if the server needs everything, or runs an earlier
 // version.
-func (e *Engine) baseOf(ctx context.Context, id journal.ID, server consensus.Node) (base *replica.Base, err error) {
+func (e *Env) baseOf(ctx context.Context, id journal.ID, server consensus.Node) (base *replica.Base, err error) {
 	began := time.Now()
 	for tries := 0; tries < baseTries && ctx.Err() == nil; {
-		var answer *finding
+		var answer *baseResponse
 		wait, cancel := context.WithTimeout(ctx, baseWait)
-		e.ask(wait, []consensus.Node{server}, question{Lacks: id}, func(f *finding) bool { answer = f; return true })
+		Ask(wait, e.Net, []consensus.Node{server}, baseRequest{id}, func(_ consensus.Node, r *baseResponse) bool { answer = r; return true })
 		cancel()
 		switch {
 		case answer == nil:
@@ -231,29 +235,27 @@ func (e *Engine) baseOf(ctx context.Context, id journal.ID, server consensus.Nod
 	return nil, cmp.Or(ctx.Err(), errSilentReplica)
 }
 
-// base is what this server has of a stream, for the stream's leader. If preparing is set, the leader has to ask again.
-func (e *Engine) base(id journal.ID) (base *replica.Base, preparing bool) {
-	e.mu.RLock()
-	p := e.byID[id]
-	e.mu.RUnlock()
+// base tells a stream's leader what this server has of the stream.
+func (e *Env) base(_ consensus.Node, q *baseRequest) (r baseResponse) {
+	p := e.Partition(q.Stream)
 	for until := time.Now().Add(baseWait / 2); p != nil; time.Sleep(basePoll) {
 		ready := false
-		err := p.inLoop(func() error { base, ready = p.replica.Base(); return nil })
+		err := p.inLoop(func() error { r.Has, ready = p.replica.Base(); return nil })
 		if ready || err != nil {
-			return base, false
+			break
 		}
 		if time.Now().After(until) {
-			return nil, true
+			return baseResponse{Preparing: true}
 		}
 	}
-	return nil, false
+	return r
 }
 
 // write reads the state in pieces, so that the loop can do other work in between. With a base, it leaves out what
 // that contains.
 func (sn *snapshots) write(ctx context.Context, w io.Writer, l *consensus.Log, to consensus.Node, base *replica.Base) (uint64, error) {
 	p := sn.p
-	if err := writeSection(w, sectionStream, binary.LittleEndian.AppendUint64(nil, uint64(p.id))); err != nil {
+	if err := writeSection(w, sectionStream, binary.LittleEndian.AppendUint64(nil, uint64(p.ID))); err != nil {
 		return 0, err
 	}
 	var reading *replica.Reading
@@ -278,7 +280,7 @@ func (sn *snapshots) write(ctx context.Context, w io.Writer, l *consensus.Log, t
 	var piece, rest []byte
 	var at journal.Position
 	var next, last uint64
-	pacing := newPacer(p.engine.journal.Syncs)
+	pacing := newPacer(p.env.Journal.Syncs)
 	for rest == nil {
 		kind := byte(sectionGaps)
 		err := read(func() (err error) {
@@ -322,28 +324,19 @@ func readEnd(body []byte) (at journal.Position, rest []byte, err error) {
 var errNoStream = errors.New("this server does not have the stream")
 
 // receiveSnapshot receives a state from another server.
-func (e *Engine) receiveSnapshot(ctx context.Context, _ uint64, r io.ReadCloser) error {
-	kind, body, err := readSection(r)
-	if err != nil {
-		return err
-	}
-	if g := e.group(); kind == sectionMetadata && g != nil {
-		return g.receiveSnapshot(ctx, body)
-	}
-	if kind != sectionStream || len(body) != 8 {
+func (e *Env) receiveSnapshot(ctx context.Context, body []byte, r io.ReadCloser) error {
+	if len(body) != 8 {
 		return errSection
 	}
 	id := journal.ID(binary.LittleEndian.Uint64(body))
-	e.mu.RLock()
-	p := e.byID[id]
-	e.mu.RUnlock()
+	p := e.Partition(id)
 	if p == nil {
 		return errNoStream
 	}
-	defer e.cluster.supersede(id, r)()
-	err = p.snapshots.read(ctx, r)
+	defer e.transfers.supersede(id, r)()
+	err := p.snapshots.read(ctx, r)
 	if err != nil && ctx.Err() == nil {
-		e.log.Warn(fmt.Sprintf("Stream %q could not be copied from the server that leads it; it is tried again: %v", p.name, err))
+		e.Log.Warn(fmt.Sprintf("Stream %q could not be copied from the server that leads it; it is tried again: %v", p.Name, err))
 	}
 	return err
 }
@@ -356,12 +349,9 @@ type incoming struct {
 
 // supersede ends a copy of the stream that is still being received, if there is one: its sender may have gone. Call the
 // result at the end of the new copy.
-func (s *cluster) supersede(id journal.ID, r io.Closer) (end func()) {
+func (s *transfers) supersede(id journal.ID, r io.Closer) (end func()) {
 	a := &incoming{r, make(chan struct{})}
 	s.mu.Lock()
-	if s.incoming == nil {
-		s.incoming = map[journal.ID]*incoming{}
-	}
 	before := s.incoming[id]
 	s.incoming[id] = a
 	s.mu.Unlock()
@@ -386,7 +376,7 @@ func (p *Partition) inLoop(run func() error) (err error) {
 	select {
 	case err = <-done:
 		return err
-	case <-p.engine.tasks.Context().Done():
+	case <-p.env.Tasks.Context().Done():
 		return errStopping
 	}
 }
@@ -468,7 +458,7 @@ func (sn *snapshots) install(ctx context.Context, c *replica.Copy, at journal.Po
 		if c.Partial() {
 			what = "was completed from another server: it lacked more than the journals keep"
 		}
-		p.engine.log.Info(fmt.Sprintf("Stream %q of account %q %s", p.name, p.tenant.account.Name, what))
+		p.env.Log.Info(fmt.Sprintf("Stream %q of account %q %s", p.Name, p.Tenant.Account.Name, what))
 	}
 	return err
 }
@@ -480,7 +470,7 @@ func (sn *snapshots) reopen() error {
 	p.loop.work.commits, p.inbox.commits = nil, nil // the log sends them again, or the copy contains them
 	p.inbox.mu.Unlock()
 	if err := p.replica.Reopen(); err != nil {
-		p.engine.log.Error(fmt.Sprintf("Stream %q of account %q is offline: %v", p.name, p.tenant.account.Name, err))
+		p.env.Log.Error(fmt.Sprintf("Stream %q of account %q is offline: %v", p.Name, p.Tenant.Account.Name, err))
 		return err
 	}
 	p.ended, p.auditor.answered = nil, 0

@@ -46,9 +46,9 @@ func (r *request) allowsDeadLetter(c *jsapi.StreamConfig) bool {
 		return true
 	}
 	var before map[string]string
-	for _, old := range r.tenant.configs() {
-		if old.Name == c.Name {
-			before = old.Metadata
+	for _, old := range r.svc.streams() {
+		if old.Config.Name == c.Name {
+			before = old.Config.Metadata
 		}
 	}
 	if err := r.checkDeadLetter(c.Metadata, before); err != nil {
@@ -71,7 +71,7 @@ func (l *leader) publishDeadLetter(c *Consumer, seq, deliveries uint64, reason s
 	}
 	if l.deadLetterSub == nil {
 		l.deadLetterInbox = jsapi.DeadLetterInbox + newID() + "."
-		l.deadLetterSub = p.tenant.client.Subscribe(l.deadLetterInbox+"*.*", "", func(m *local.Msg) { p.confirmDeadLetter(m) })
+		l.deadLetterSub = p.Tenant.Client.Subscribe(l.deadLetterInbox+"*.*", "", func(m *local.Msg) { p.confirmDeadLetter(m) })
 	}
 	header := []byte("NATS/1.0\r\n")
 	field := func(name, value string) { header = fmt.Appendf(header, "%s: %s\r\n", name, value) }
@@ -88,7 +88,7 @@ func (l *leader) publishDeadLetter(c *Consumer, seq, deliveries uint64, reason s
 	field(jsapi.HdrDeadConsumer, c.Name)
 	field(jsapi.HdrDeadSequence, id)
 	field(jsapi.HdrDeadDeliveries, strconv.FormatUint(deliveries, 10))
-	p.tenant.client.Publish(c.Saved.Config.DeadLetter(config), l.deadLetterInbox+id+"."+c.Name, append(header, "\r\n"...), m.Body)
+	p.Tenant.Client.Publish(c.Saved.Config.DeadLetter(config), l.deadLetterInbox+id+"."+c.Name, append(header, "\r\n"...), m.Body)
 }
 
 // confirmDeadLetter handles the answer to a dead letter.

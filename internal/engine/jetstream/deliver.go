@@ -235,7 +235,7 @@ func (o *outlet) Deliver(to string, seq uint64, d jsapi.Delivery, pin string) bo
 }
 
 func (o *outlet) Status(to string, st consumer.Status) {
-	scope := o.p.tenant.replyScope()
+	scope := o.p.Tenant.replyScope()
 	st.Reply, st.Stalled = jsapi.Scoped(st.Reply, scope), jsapi.Scoped(st.Stalled, scope)
 	o.p.out.status([]byte(to), &st)
 }
@@ -245,7 +245,7 @@ func (out *outbox) status(to []byte, st *consumer.Status) {
 	out.send(to, []byte(st.Reply), out.scratch, nil)
 }
 
-func (o *outlet) Listens(to string) bool { return o.p.tenant.listens(to) }
+func (o *outlet) Listens(to string) bool { return o.p.Tenant.listens(to) }
 
 func (o *outlet) NewID() string { return newID() }
 

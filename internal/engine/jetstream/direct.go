@@ -55,7 +55,7 @@ func (d *directGets) getDirect(to *jsapi.Address, who sublist.Sink, m *wire.Msg)
 		},
 		refuse: func(err *jsapi.Error) {
 			d.waitingBytes.Add(-size)
-			p.tenant.client.Publish(string(reply), "", statusHeader("503 "+err.Description), nil)
+			p.Tenant.Client.Publish(string(reply), "", statusHeader("503 "+err.Description), nil)
 		},
 	})
 	return true
@@ -71,7 +71,7 @@ func servesLevel(m *wire.Msg) bool {
 // the loop has to answer.
 func (d *directGets) getLast(subj []byte, m *wire.Msg, b *sublist.Batch) bool {
 	p := d.p
-	if len(m.Reply) == 0 || !p.assignment.Load().Config.AllowDirect || !servesLevel(m) || !p.inbox.borrowLoop(b.Origin) {
+	if len(m.Reply) == 0 || !p.Assignment().Config.AllowDirect || !servesLevel(m) || !p.inbox.borrowLoop(b.Origin) {
 		return false
 	}
 	p.checkpointer.lastWork, p.out.pub.Now = p.now(), b.Now
@@ -127,7 +127,7 @@ type batchPlace struct{ pending, last, upTo uint64 }
 func (rd *reader) directHeader(m *stream.Message, place *batchPlace) []byte {
 	p := rd.p
 	h := wire.OpenHeader(p.out.scratch[:0], m.Header, nil)
-	h = appendField(h, jsapi.HdrStream, p.name)
+	h = appendField(h, jsapi.HdrStream, p.Name)
 	h = appendField(h, jsapi.HdrSubject, m.Subject)
 	h = appendNumber(h, jsapi.HdrSeq, m.Seq)
 	h = append(append(h, jsapi.HdrTimeStamp...), ": "...)

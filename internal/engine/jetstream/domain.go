@@ -15,24 +15,24 @@ import (
 
 // named reports whether clients can reach the streams by their domain. A single server leaves that to the mappings of
 // accounts.
-func (e *Engine) named() bool { return e.cluster != nil && e.o.Domain != "" }
+func (e *Env) named() bool { return e.Net != nil && e.Domain != "" }
 
 // prefixes are the prefixes of the API subjects that are served, instead of "$JS.API.".
-func (e *Engine) prefixes() (list []string) {
+func (e *Env) prefixes() (list []string) {
 	if e.named() {
-		list = append(list, jsapi.Prefix(e.o.Domain))
+		list = append(list, jsapi.Prefix(e.Domain))
 	}
-	if len(list) == 0 || e.neighbour.Load() == nil {
+	if len(list) == 0 || e.Neighbour.Load() == nil {
 		list = append(list, jsapi.Prefix(""))
 	}
 	return list
 }
 
 // call is the subject for an API call by the server itself.
-func (e *Engine) call(subj string) string { return e.addresses(subj)[0] }
+func (e *Env) call(subj string) string { return e.addresses(subj)[0] }
 
 // addresses are the subjects at which messages for subj arrive, if it belongs to the API or to a bucket.
-func (e *Engine) addresses(subj string) (list []string) {
+func (e *Env) addresses(subj string) (list []string) {
 	plain := jsapi.Prefix("")
 	rest, isCall := strings.CutPrefix(subj, plain)
 	if !isCall && !jsapi.InBucket(subj) {
@@ -48,8 +48,8 @@ func (e *Engine) addresses(subj string) (list []string) {
 }
 
 // apiOf is the prefix for API requests that corresponds to external in the configuration of a source.
-func (e *Engine) apiOf(external string) string {
-	n := e.neighbour.Load()
+func (e *Env) apiOf(external string) string {
+	n := e.Neighbour.Load()
 	switch {
 	case external == "":
 		return strings.TrimSuffix(e.prefixes()[0], ".")
@@ -60,8 +60,8 @@ func (e *Engine) apiOf(external string) string {
 }
 
 // replyScope is the scope of the subjects at which clients acknowledge current deliveries.
-func (t *tenant) replyScope() string {
-	if t.engine.neighbour.Load() != nil {
+func (t *Tenant) replyScope() string {
+	if t.Env.Neighbour.Load() != nil {
 		return t.named
 	}
 	return ""
@@ -69,8 +69,8 @@ func (t *tenant) replyScope() string {
 
 // replyScopes are the scopes at which acknowledgements are accepted, including those for deliveries from before Beside
 // was called.
-func (t *tenant) replyScopes() []string {
-	if t.named == "" || t.engine.neighbour.Load() != nil {
+func (t *Tenant) replyScopes() []string {
+	if t.named == "" || t.Env.Neighbour.Load() != nil {
 		return []string{t.named}
 	}
 	return []string{"", t.named}
@@ -86,8 +86,8 @@ type Neighbour struct {
 // without one; if n is nil, both work again. The options must name a domain. This also applies to the next start:
 // otherwise, this server would answer for a nats-server that takes longer to start.
 func (e *Engine) Beside(n *Neighbour) {
-	old := e.neighbour.Swap(n)
-	if !e.named() {
+	old := e.env.Neighbour.Swap(n)
+	if !e.env.named() {
 		return
 	}
 	if old == nil && n != nil || old != nil && (n == nil || *n != *old) {
@@ -100,15 +100,7 @@ func (e *Engine) Beside(n *Neighbour) {
 	}
 	e.changing.Lock()
 	defer e.changing.Unlock()
-	e.mu.RLock()
-	defer e.mu.RUnlock()
-	for _, t := range e.tenants {
-		t.unsubscribeAPI()
-		t.subscribeAPI()
-		for _, p := range t.list() {
-			p.Do(p.readdress)
-		}
-	}
+	e.api.Readdress()
 }
 
 const neighbourMagic = "DUNLNBR1"
@@ -116,7 +108,7 @@ const neighbourMagic = "DUNLNBR1"
 func (e *Engine) neighbourPath() string { return filepath.Join(e.o.Dir, "neighbour") }
 
 // Neighbour is the argument of the last call of Beside, which may have been before a restart.
-func (e *Engine) Neighbour() *Neighbour { return e.neighbour.Load() }
+func (e *Engine) Neighbour() *Neighbour { return e.env.Neighbour.Load() }
 
 // loadNeighbour reads what Beside has written.
 func (e *Engine) loadNeighbour() error {
@@ -124,7 +116,7 @@ func (e *Engine) loadNeighbour() error {
 	if err := readSealed(e.o.FS, e.neighbourPath(), neighbourMagic, &n); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	e.neighbour.Store(n)
+	e.env.Neighbour.Store(n)
 	return nil
 }
 
@@ -137,29 +129,10 @@ func (p *Partition) readdress() {
 	if l == nil || p.ended != nil || l.leaving {
 		return
 	}
-	p.subscribe(p.assignment.Load().Config.Subjects)
+	p.subscribe(p.Assignment().Config.Subjects)
 	l.unsubscribeAPI()
 	l.subscribeAPI()
 	for _, c := range l.consumers() {
 		c.setAckPrefix()
 	}
-}
-
-// Unused reports whether no account has a stream, either on this server or on those that share streams with it.
-func (e *Engine) Unused() bool {
-	e.mu.RLock()
-	here := len(e.byID)
-	e.mu.RUnlock()
-	g := e.group()
-	if here > 0 || g == nil {
-		return here == 0
-	}
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	for _, of := range g.state.Streams {
-		if !of.Deleted {
-			return false
-		}
-	}
-	return true
 }

@@ -2,7 +2,6 @@ package jetstream
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,7 +12,6 @@ import (
 	"path/filepath"
 	"runtime"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -72,58 +70,26 @@ func (t longLock) Lock() { t <- struct{}{} }
 
 func (t longLock) Unlock() { <-t }
 
-// Limits may change while streams are open. 0 means no limit.
-type Limits struct {
-	MaxMemory, MaxStorage    int64 // of all streams; account.Nothing allows none
-	Duplicates               time.Duration
-	AckPending, RequestBatch int
-	Consumers                int // per stream, if neither it nor its account sets a limit
-	Replicated               int // how many streams with several replicas may be placed on a server
-	Batching                 Batching
-}
-
 // Engine manages the streams of a server.
 type Engine struct {
-	o           Options
-	openBatches openBatches
-	log         *slog.Logger
-	tasks       *task.Group
-	lock        disk.Lock
-	journal     *journal.Journal
-	found       []journal.Found // streams that had something in the journal, until Settle
-	files       *files
-	held        held
-	space       space
-	reclaimed   atomic.Int64 // the time of the last one
-	catalog     *Catalog
-	cluster     *cluster                  // nil if this server is not in a cluster
-	neighbour   atomic.Pointer[Neighbour] // nil: no nats-server of the cluster has its own streams
-	clock       *Clock
-	scheduler   Scheduler
+	o       Options
+	log     *slog.Logger
+	tasks   *task.Group
+	lock    disk.Lock
+	journal *journal.Journal
+	found   []journal.Found // the groups that had commands in the journal, until Settle
+	catalog *Catalog
+	env     *Env
+	api     *API
+	member  *Member // nil outside a cluster
 
-	limits  atomic.Pointer[Limits]
-	writers chan struct{} // has a place for each checkpoint that may be written at the same time
-
-	restoring atomic.Int64 // number of streams
-	takenOver atomic.Int64 // how many streams this server has taken over from other leaders
-
-	changing longLock // held while accounts or the roster open and close streams; taken before mu
-
-	mu      sync.RWMutex
-	tenants map[string]*tenant
-	byID    map[journal.ID]*Partition
+	changing longLock // held while accounts or the metadata open and close partitions
 }
 
-// Open opens the folder and finds out which streams exist. Accounts get theirs when they are enabled.
+// Open opens the directory and finds out which streams exist. Accounts get theirs when they are enabled.
 func Open(o Options) (*Engine, error) {
-	o.Requests = cmp.Or(o.Requests, 10_000)
 	o.FS = disk.Tolerant(o.FS, func(text string) { o.Log.Warn(text) })
-	e := &Engine{o: o, changing: make(longLock, 1), log: o.Log, tasks: o.Tasks.Child("jetstream"), clock: newClock(), tenants: map[string]*tenant{}, byID: map[journal.ID]*Partition{}, writers: make(chan struct{}, writersMax)}
-	if e.clock.skew = o.Skew; o.Skew != nil {
-		e.clock.last += int64(o.Skew())
-	}
-	e.limits.Store(&o.Limits)
-	e.scheduler = Scheduler{clock: e.clock, tasks: e.tasks}
+	e := &Engine{o: o, changing: make(longLock, 1), log: o.Log, tasks: o.Tasks.Child("jetstream")}
 	if err := o.FS.MakeDir(o.Dir); err != nil {
 		return nil, fmt.Errorf("cannot create their folder: %w; set store_dir (-sd) to a folder that the server can write to", err)
 	}
@@ -133,37 +99,52 @@ func Open(o Options) (*Engine, error) {
 	} else if err != nil {
 		return nil, err
 	}
-	e.space.checkpoint = checkpointBytes
-	if size, err := o.FS.Size(o.Dir); err == nil {
-		e.space.checkpoint = min(checkpointBytes, size/16)
-	}
 	e.o.FS, err = vault.Open(o.FS, o.Dir, o.Keys, func(text string) { o.Log.Info(text) })
 	if err != nil {
 		return nil, errors.Join(err, e.lock.Close())
 	}
-	e.files = newFiles(e.o.FS, o.Files)
+	e.env = e.newEnv()
+	e.api = NewAPI(APIOptions{Env: e.env, Directory: e.directory, Strict: o.Strict, Requests: o.Requests})
 	if err := e.open(); err != nil {
 		return nil, errors.Join(err, e.Close())
 	}
-	e.tasks.Go("read all messages", e.scrub)
-	e.warnOfSpace()
+	e.tasks.Go("read all messages", e.env.scrub)
+	e.env.Quota.Disk.warnOfSpace()
 	return e, nil
 }
 
+// newEnv prepares what the partitions share.
+func (e *Engine) newEnv() *Env {
+	o, now, checkpoint := &e.o, newClock(e.o.Skew), int64(checkpointBytes)
+	if size, err := o.FS.Size(o.Dir); err == nil {
+		checkpoint = min(checkpoint, size/16)
+	}
+	q := &ServerQuota{Files: newFiles(o.FS, o.Files), Disk: &Disk{FS: o.FS, Dir: o.Dir, Lock: e.lock, Log: o.Log, Clock: now}}
+	q.SetLimits(o.Limits)
+	env := NewEnv(EnvOptions{
+		Server: o.Server, ID: o.ID, Version: o.Version, Domain: o.Domain, Dir: o.Dir, Log: o.Log, Tasks: e.tasks, Clock: now, Quota: q,
+		SyncInterval: o.SyncInterval, BufferedBytes: o.BufferedBytes, BufferedMsgs: o.BufferedMsgs,
+		SegmentBytes: o.SegmentBytes, RemoveMsgs: o.RemoveMsgs, CheckpointBytes: checkpoint,
+	})
+	q.Disk.Filled, q.Disk.Reclaim = env.adviseDiskFull, env.reclaim
+	return env
+}
+
+// open opens the journal and the catalog, and joins the cluster if there is one.
 func (e *Engine) open() error {
 	if e.o.Members == nil {
-		if err := e.checkAlone(); err != nil {
+		if err := checkAlone(e.o.FS, e.o.Dir); err != nil {
 			return err
 		}
 	}
 	o := e.o.Journal
 	o.FS, o.Dir, o.Tasks = e.o.FS, filepath.Join(e.o.Dir, "journal"), e.tasks
-	o.Pinned, o.Stalled, o.SyncInterval = e.pinned, e.stalled, e.o.SyncInterval
+	o.Pinned, o.Stalled, o.SyncInterval = e.pinned, e.env.Quota.Disk.stalled, e.o.SyncInterval
 	j, report, err := journal.Open(o)
 	if err != nil {
 		return err
 	}
-	e.journal, e.found = j, j.Groups()
+	e.journal, e.env.Journal, e.found = j, j, j.Groups()
 	for _, d := range report.Damage {
 		e.log.Error(d.String())
 	}
@@ -176,63 +157,33 @@ func (e *Engine) open() error {
 	case report.Torn:
 		e.log.Info("Discarded an incomplete write at the end of the journal; no acknowledged message was lost, except in streams with persist_mode async")
 	}
-	if e.catalog, err = openCatalog(e.o.FS, e.o.Dir, j); err != nil {
+	if e.catalog, err = openCatalog(e.o.FS, e.o.Dir, j); err != nil || e.o.Members == nil {
 		return err
 	}
-	if m := e.o.Members; m != nil {
-		if e.o.Domain != "" {
-			if err := e.loadNeighbour(); err != nil {
-				return err
-			}
-		}
-		return e.joinCluster(m)
-	}
-	return nil
+	return e.joinCluster()
 }
 
-// SetLimits changes the limits for requests from now on.
-func (e *Engine) SetLimits(l Limits) { e.limits.Store(&l) }
-
 // Close closes all streams. Everything that was acknowledged is already on disk.
-func (e *Engine) Close() error {
-	e.scheduler.Stop()
-	var errs []error
-	e.mu.Lock()
-	tenants := e.tenants
-	e.tenants = nil
-	e.mu.Unlock()
+func (e *Engine) Close() (err error) {
+	tenants := e.env.Stop()
+	e.api.Close()
 	for _, t := range tenants {
-		t.leave()
-		for _, p := range t.list() {
-			if !p.isIdle() {
-				p.ask(func() { p.leader.shutdown() }, func(*jsapi.Error) {})
-			}
-		}
+		t.Shutdown()
 	}
-	if e.cluster != nil && e.catalog != nil {
-		e.handOver(tenants)
-	}
+	e.HandOver()
 	if e.journal != nil {
-		errs = append(errs, e.journal.Close())
+		err = e.journal.Close()
 	}
 	for _, t := range tenants {
-		for _, p := range t.list() {
-			p.inbox.stopWaiting()
-		}
+		t.StopWaiting()
 	}
 	e.tasks.Close()
 	for _, t := range tenants {
-		t.client.Close()
-		for _, p := range t.list() {
-			p.inbox.seal()
-			errs = append(errs, p.replica.Stop())
-		}
+		err = errors.Join(err, t.Stop())
 	}
-	if e.lock != nil {
-		errs = append(errs, e.lock.Close())
-	}
+	err = errors.Join(err, e.lock.Close())
 	disk.CloseIdle()
-	return errors.Join(errs...)
+	return err
 }
 
 // Enable gives an account its streams, or changes its limits if it already has them. Without limits, the account has no
@@ -240,54 +191,64 @@ func (e *Engine) Close() error {
 func (e *Engine) Enable(acc *account.Account, limits *jsapi.AccountLimits) error {
 	e.changing.Lock()
 	defer e.changing.Unlock()
-	e.mu.Lock()
-	t := e.tenants[acc.Name]
-	if t != nil && (t.limits.Load() == nil) == (limits == nil) {
-		t.limits.Store(limits)
-		e.mu.Unlock()
+	old := e.env.Tenant(acc.Name)
+	if old != nil && (old.Limits() == nil) == (limits == nil) {
+		old.SetLimits(limits)
 		return nil
 	}
-	old := t
-	t = newTenant(e, acc, limits)
-	e.tenants[acc.Name] = t
-	e.mu.Unlock()
+	t := e.env.NewTenant(acc, limits)
+	e.env.Register(t)
 	if old != nil {
-		old.leave()
+		e.api.Remove(acc.Name)
+		old.Unsubscribe()
 		old.close()
 	}
 	if limits == nil {
 		e.warnOfUnused(acc.Name, len(e.catalog.List(acc.Name)), withoutJetStream(acc))
-		t.subscribeAPI()
+		e.api.Add(t)
 		return nil
 	}
-	var late []<-chan struct{}
-	for _, p := range t.loadAll(e.catalog.List(acc.Name)) {
-		late = append(late, p.start())
-		t.add(p)
-	}
-	e.await(late)
-	t.subscribeAPI()
+	t.loadAll(e.catalog.List(acc.Name))
+	e.api.Add(t)
 	t.restartSources("")
 	return nil
 }
 
 // CloseRemoved closes the streams of accounts that are no longer in the configuration. If an account comes back, Enable
 // opens them again.
-func (e *Engine) CloseRemoved() error {
-	e.mu.RLock()
-	var removed []*account.Account
-	for _, t := range e.tenants {
-		if t.account.Gone() && t.limits.Load() != nil {
-			removed = append(removed, t.account)
+func (e *Engine) CloseRemoved() (err error) {
+	for _, t := range e.env.enabled() {
+		if t.Account.Gone() {
+			err = errors.Join(err, e.Enable(t.Account, nil))
 		}
 	}
-	e.mu.RUnlock()
-	var errs []error
-	for _, acc := range removed {
-		errs = append(errs, e.Enable(acc, nil))
-	}
-	return errors.Join(errs...)
+	return err
 }
+
+// Unused reports whether no account has a stream, either on this server or on those that share streams with it.
+func (e *Engine) Unused() bool {
+	g := e.member.group()
+	return e.env.Count() == 0 && (g == nil || len(g.Streams()) == 0)
+}
+
+// Serves reports whether an account may have streams.
+func (e *Engine) Serves(account string) bool { return e.env.Serves(account) }
+
+// Limits may change while streams are open. 0 means no limit.
+type Limits struct {
+	MaxMemory, MaxStorage    int64 // of all streams; account.Nothing allows none
+	Duplicates               time.Duration
+	AckPending, RequestBatch int
+	Consumers                int // per stream, if neither it nor its account sets a limit
+	Replicated               int // how many streams with several replicas may be placed on a server
+	Batching                 Batching
+}
+
+// Refusing returns the reason why streams with files accept no messages; nil if they do.
+func (e *Engine) Refusing() error { return e.env.Quota.Disk.Refusing(e.journal.Refusing()) }
+
+// SetLimits changes the limits for requests from now on.
+func (e *Engine) SetLimits(l Limits) { e.env.Quota.SetLimits(l) }
 
 // Accounts are those with streams on this server, whether enabled or not.
 func (e *Engine) Accounts() []string { return slices.Collect(maps.Keys(e.catalog.Accounts())) }
@@ -301,52 +262,56 @@ func (e *Engine) Others() int {
 }
 
 // await returns when all of them are done, or when the server is shutting down.
-func (e *Engine) await(all []<-chan struct{}) {
+func (e *Env) await(all []<-chan struct{}) {
 	for _, done := range all {
 		select {
 		case <-done:
-		case <-e.tasks.Context().Done():
+		case <-e.Tasks.Context().Done():
 		}
 	}
 }
 
-func (t *tenant) newStream(a *Assignment) *Partition {
-	p := (&Partition{engine: t.engine, tenant: t, id: a.ID, name: a.Config.Name}).connectParts()
+func (t *Tenant) newStream(a *Assignment) *Partition {
+	p := (&Partition{env: t.Env, Tenant: t, ID: a.ID, Name: a.Config.Name}).connectParts()
 	p.assignment.Store(a)
-	p.out.pub = broker.New(t.account, rand.Uint64())
+	p.out.pub = broker.New(t.Account, rand.Uint64())
 	p.out.setPrefix()
 	return p
 }
 
 // loadAll opens streams in parallel: one for each processor, and one more, since some are waiting for the disk. A
-// stream that cannot be opened refuses everything except its deletion.
-func (t *tenant) loadAll(entries []*Assignment) []*Partition {
+// stream that cannot be opened refuses everything except its deletion. loadAll returns when the streams are available,
+// and messages that expired in the meantime have been removed.
+func (t *Tenant) loadAll(entries []*Assignment) {
 	streams := make([]*Partition, len(entries))
 	var next atomic.Int64
 	some := func(context.Context) {
 		for i := int(next.Add(1)) - 1; i < len(entries); i = int(next.Add(1)) - 1 {
-			p, err := t.load(entries[i])
+			p, err := t.Load(entries[i], nil)
 			if streams[i] = p; err == nil {
 				p.releaseFiles()
 			} else { // the other streams can be used
-				t.engine.log.Error(fmt.Sprintf("Stream %q of account %q is offline: %v", p.name, t.account.Name, err))
+				t.Env.Log.Error(fmt.Sprintf("Stream %q of account %q is offline: %v", p.Name, t.Account.Name, err))
 			}
 		}
 	}
-	helpers := t.engine.tasks.Child("opening")
+	helpers := t.Env.Tasks.Child("opening")
 	for range min(runtime.GOMAXPROCS(0), len(entries)-1) {
 		helpers.Go("streams", some)
 	}
 	some(helpers.Context())
 	helpers.Close()
-	return streams
+	var late []<-chan struct{}
+	for _, p := range streams {
+		late = append(late, p.start())
+		t.add(p)
+	}
+	t.Env.await(late)
 }
 
-// load opens a stream and applies its log to the end. After an error, the stream is offline.
-func (t *tenant) load(a *Assignment) (*Partition, error) { return t.loadRestored(a, nil) }
-
-// loadRestored is load for a stream that has just been restored. A stream in memory has no files to load.
-func (t *tenant) loadRestored(a *Assignment, from *replica.Restoration) (*Partition, error) {
+// Load opens a partition and applies its log to the end. After an error, the partition is offline. from is nil, except
+// for a stream in memory that has just been restored.
+func (t *Tenant) Load(a *Assignment, from *replica.Restoration) (*Partition, error) {
 	p := t.newStream(a)
 	unsettled, err := p.open(a, from)
 	switch {
@@ -362,10 +327,10 @@ func (t *tenant) loadRestored(a *Assignment, from *replica.Restoration) (*Partit
 }
 
 // replicaOptions are the options for the replica of a stream on this server.
-func (e *Engine) replicaOptions(of *Assignment) replica.Options {
+func (e *Env) replicaOptions(of *Assignment) replica.Options {
 	return replica.Options{
-		ID: of.ID, Name: of.Config.Name, Config: of.Config, FS: e.files, Dir: e.messagesDir(of.ID), SegmentBytes: e.o.SegmentBytes,
-		Journal: e.journal, SyncInterval: e.o.SyncInterval > 0, Tasks: e.tasks, Writers: e.writers, Log: e.log,
+		ID: of.ID, Name: of.Config.Name, Config: of.Config, FS: e.Quota.Files, Dir: MessagesDir(e.Dir, of.ID), SegmentBytes: e.SegmentBytes,
+		Journal: e.Journal, SyncInterval: e.SyncInterval > 0, Tasks: e.Tasks, Writers: e.writers, Log: e.Log,
 	}
 }
 
@@ -384,14 +349,14 @@ func (p *Partition) open(a *Assignment, from *replica.Restoration) (unsettled jo
 	if p.Replicated() {
 		join = p.join
 	}
-	options := p.engine.replicaOptions(a)
+	options := p.env.replicaOptions(a)
 	options.Join, options.Restored = join, from
 	p.replica, err = replica.Open(options, replicaHost{p, &p.inbox, &p.checkpointer, &p.snapshots})
 	if err != nil {
 		return 0, err
 	}
 	machine := p.replica.Machine
-	if !bytes.Equal(marshal(machine.Config()), marshal(a.Config)) { // it is new, or a crash has interrupted an update
+	if !bytes.Equal(jsapi.Encode(machine.Config()), jsapi.Encode(a.Config)) { // it is new, or a crash has interrupted an update
 		unsettled = journal.Control
 	} else if machine.Outdated() {
 		unsettled = journal.Passing
@@ -413,8 +378,9 @@ func (p *Partition) open(a *Assignment, from *replica.Restoration) (unsettled jo
 // messagesDirName contains a folder for each stream.
 const messagesDirName = "messages"
 
-func (e *Engine) messagesDir(id journal.ID) string {
-	return filepath.Join(e.o.Dir, messagesDirName, fmt.Sprintf("%016x", uint64(id)))
+// MessagesDir is the directory of a stream's files, below that of all streams.
+func MessagesDir(dir string, id journal.ID) string {
+	return filepath.Join(dir, messagesDirName, fmt.Sprintf("%016x", uint64(id)))
 }
 
 // configure changes the settings of the stream, and returns when they are in force.
@@ -422,7 +388,7 @@ func (s *settings) configure(config *jsapi.StreamConfig, kind journal.Kind) erro
 	p := s.p
 	done := make(chan error, 1)
 	p.ask(func() {
-		next := *p.assignment.Load()
+		next := *p.Assignment()
 		next.Config = config
 		err := p.leader.configure(kind, func() *Assignment { return &next }, func(r stream.Result) {
 			if r.Err != nil {
@@ -438,7 +404,7 @@ func (s *settings) configure(config *jsapi.StreamConfig, kind journal.Kind) erro
 	select {
 	case err := <-done:
 		return err
-	case <-p.engine.tasks.Context().Done():
+	case <-p.env.Tasks.Context().Done():
 		return errStopping
 	}
 }

@@ -3,13 +3,7 @@ package jetstream
 // Changing reports whether replicas of a stream are being exchanged on this server. Until that has finished, a majority
 // of the old replicas must also agree.
 func (e *Engine) Changing(account, stream string) bool {
-	e.mu.RLock()
-	t := e.tenants[account]
-	e.mu.RUnlock()
-	if t == nil {
-		return false
-	}
-	p := t.partition([]byte(stream))
+	p := e.Partition(account, stream)
 	if p == nil {
 		return false
 	}
@@ -18,4 +12,4 @@ func (e *Engine) Changing(account, stream string) bool {
 }
 
 // SaveRoster writes the roster to its file, as when the journal needs the space.
-func (e *Engine) SaveRoster() error { return e.group().Save() }
+func (e *Engine) SaveRoster() error { return e.member.group().Save() }

@@ -35,8 +35,8 @@ type fastRun struct {
 
 func (bs *batching) loadFastLimits(r *fastRun) {
 	p := bs.p
-	e, config := p.engine, p.assignment.Load().Config
-	b := &e.limits.Load().Batching
+	e, config := p.env, p.Assignment().Config
+	b := &e.Quota.Limits().Batching
 	r.now, r.limits = p.now(), stream.FastLimits{Open: cmp.Or(max(0, b.Open), fastOpen), Held: fastHeld}
 	if e.openBatches.fast.Load() >= int64(cmp.Or(max(0, b.Total), fastTotal)) {
 		r.limits.Open = 0
@@ -47,7 +47,7 @@ func (bs *batching) loadFastLimits(r *fastRun) {
 
 // fastMessage handles a message whose reply subject belongs to a fast batch. The caller holds the inbox's lock.
 func (bs *batching) fastMessage(r *fastRun, w *batch, subject []byte, m *wire.Msg) {
-	config := bs.p.assignment.Load().Config
+	config := bs.p.Assignment().Config
 	member, ok := jsapi.ReadFastMember(m.Reply)
 	var why *jsapi.Error
 	switch {
@@ -72,12 +72,12 @@ func (bs *batching) addFast(r *fastRun, w *batch, h stream.FastHeld) {
 	if r.now == 0 {
 		bs.loadFastLimits(r)
 	}
-	in, e := &bs.p.inbox, bs.p.engine
+	in, e := &bs.p.inbox, bs.p.env
 	before := bs.fast.Len()
 	step := bs.fast.Add(r.now, r.limits, &h.Member, r.risk || len(h.Header) > 0 && mayRefuse(h.Header))
 	e.countFast(bs.fast.Len() - before)
 	if bs.due == 0 && bs.fast.Len() > 0 {
-		bs.due = r.now + int64(e.limits.Load().Batching.timeout())
+		bs.due = r.now + int64(batchTimeoutOf(&e.Quota.Limits().Batching))
 	}
 	bs.answerFast(h.Reply, &step)
 	if of := step.Hold; of != nil {
@@ -110,7 +110,7 @@ func mayRefuse(header []byte) bool {
 }
 
 // countFast records that n fast batches have begun or, if it is negative, ended.
-func (e *Engine) countFast(n int) {
+func (e *Env) countFast(n int) {
 	if n != 0 {
 		e.openBatches.fast.Add(int64(n))
 	}
@@ -124,7 +124,7 @@ func (bs *batching) answerFast(reply []byte, step *stream.FastStep) {
 	}
 	to := in.put(reply)
 	for _, a := range step.Answers {
-		bs.notes = append(bs.notes, batchNote{reply: to, body: in.put(marshal(a))})
+		bs.notes = append(bs.notes, batchNote{reply: to, body: in.put(jsapi.Encode(a))})
 	}
 	if step.Done != nil && step.Done.Reply != nil {
 		to = in.put(step.Done.Reply)
@@ -155,7 +155,7 @@ func (bs *batching) appliedFast(b *batch, out *stream.Outcome, why *jsapi.Error)
 		}
 		open := bs.fast.Len()
 		step := bs.fast.Applied(m.of, m.number, seq, refused)
-		bs.p.engine.countFast(bs.fast.Len() - open)
+		bs.p.env.countFast(bs.fast.Len() - open)
 		if refused != nil && step.Refused == nil && len(step.Answers) > 0 { // otherwise refuse counts it
 			bs.p.out.refused.Add(1)
 		}

@@ -37,7 +37,8 @@ func (f *files) count(file disk.File, err error) (disk.File, error) {
 	return countedFile{file, f}, nil
 }
 
-func (f *files) Open(name string) (disk.File, error)   { return f.count(f.FS.Open(name)) }
+func (f *files) Open(name string) (disk.File, error) { return f.count(f.FS.Open(name)) }
+
 func (f *files) Create(name string) (disk.File, error) { return f.count(f.FS.Create(name)) }
 
 func (f countedFile) Close() error {
@@ -51,8 +52,8 @@ func (f countedFile) Close() error {
 func (f *files) scarce() bool { return f.open.Load() > f.most }
 
 // idleAfter is after how much idle time a stream writes a checkpoint and closes its files.
-func (e *Engine) idleAfter() int64 {
-	if e.files.scarce() {
+func (e *Env) idleAfter() int64 {
+	if e.Quota.Files.scarce() {
 		return int64(time.Second)
 	}
 	return int64(time.Minute)
@@ -60,7 +61,7 @@ func (e *Engine) idleAfter() int64 {
 
 // releaseFiles closes the files of a stream that was just opened, if the others have too many open.
 func (p *Partition) releaseFiles() {
-	if p.engine.files.scarce() && p.replica.Durable() {
+	if p.env.Quota.Files.scarce() && p.replica.Durable() {
 		p.ask(func() {
 			p.checkpointer.lastWork = 0
 			p.replica.Checkpoint()

@@ -75,61 +75,48 @@ type invitation struct {
 	Lost []journal.ID `json:"lost,omitempty"`
 }
 
-// Self describes this server to the others.
-func (e *Engine) Self() Peer {
-	p := e.identity()
-	p.Free, p.FreeMemory = e.unreserved()
-	return p
-}
-
-// identity is Self without the free space, because that requires checking each stream.
-func (e *Engine) identity() Peer {
-	p := Peer{Node: e.cluster.self, Name: e.o.Server, Tags: e.o.Members.Tags, Version: Version}
-	if g := e.group(); g != nil {
+// identity describes this server, without its streams and its free space.
+func (m *Member) identity() Peer {
+	p := Peer{Node: m.net.Self, Name: m.net.Name, Cluster: m.net.clusterName(), Tags: m.net.Tags, Version: Version}
+	if g := m.group(); g != nil {
 		p.Meta = g.id
 	}
-	if name := e.o.Members.Cluster; name != nil {
-		p.Cluster = name()
-	}
-	e.mu.RLock()
-	p.Streams = len(e.byID)
-	e.mu.RUnlock()
 	return p
 }
 
 // present lists the servers that are up, including this one, but without its free space.
-func (e *Engine) present() []Peer {
-	list := append(e.o.Members.Peers(), e.identity())
+func (m *Member) present() []Peer {
+	list := append(m.net.Peers(), m.identity())
 	slices.SortFunc(list, func(a, b Peer) int { return cmp.Compare(a.Node, b.Node) })
 	return list
 }
 
 // bootstrap makes this server belong to a meta group: one that it is invited to, or one that it begins with others of its
 // cluster. The server with the smallest number begins it, once most of the servers in the configuration are up.
-func (e *Engine) bootstrap(ctx context.Context) {
+func (m *Member) bootstrap(ctx context.Context) {
 	alone := 0 // how often this server has waited for others, although there were enough
 	patience := bootstrapWaitMin
-	for look := time.NewTicker(pollEvery); e.group() == nil; {
+	for look := time.NewTicker(pollEvery); m.group() == nil; {
 		select {
 		case <-ctx.Done():
 			look.Stop()
 			return
 		case <-look.C:
 		}
-		expect, all, cluster := e.o.Members.Expect(), e.present(), e.identity().Cluster
+		expect, all, cluster := m.net.Expect(), m.present(), m.identity().Cluster
 		there := slices.DeleteFunc(slices.Clone(all), func(p Peer) bool { return p.Cluster != cluster })
-		if to := e.cluster.awaited(); to != 0 && !slices.ContainsFunc(there, func(p Peer) bool { return p.Node == to }) {
-			e.warnOnce(to, fmt.Sprintf("Streams wait for server %x, which was about to begin to keep them with this one and is gone. If it never comes back, stop this server and remove %s", uint64(to), e.identityPath()))
+		if to := m.awaited(); to != 0 && !slices.ContainsFunc(there, func(p Peer) bool { return p.Node == to }) {
+			m.warnOnce(to, fmt.Sprintf("Streams wait for server %x, which was about to begin to keep them with this one and is gone. If it never comes back, stop this server and remove %s", uint64(to), m.identityPath()))
 		}
 		switch {
 		case slices.ContainsFunc(all, func(p Peer) bool { return p.Meta != 0 }): // the group's leader will invite this server
-		case len(there) <= expect/2 || there[0].Node != e.cluster.self:
+		case len(there) <= expect/2 || there[0].Node != m.net.Self:
 			alone = 0
-		case len(there) < expect && alone < 10, e.expectsInvitation(all) && alone < 20: // others may be about to start
+		case len(there) < expect && alone < 10, m.expectsInvitation(all) && alone < 20: // others may be about to start
 			alone++
 		default:
-			if err := e.startGroup(ctx, there, patience); err != nil && !errors.Is(err, journal.ErrClosed) { // otherwise the server is shutting down
-				e.log.Error(fmt.Sprintf("Could not start sharing streams with the other servers; will try again: %v", err))
+			if err := m.startGroup(ctx, there, patience); err != nil && !errors.Is(err, journal.ErrClosed) { // otherwise the server is shutting down
+				m.Log.Error(fmt.Sprintf("Could not start sharing streams with the other servers; will try again: %v", err))
 			}
 			patience = min(2*patience, bootstrapWaitMax)
 		}
@@ -138,35 +125,35 @@ func (e *Engine) bootstrap(ctx context.Context) {
 
 // expectsInvitation reports whether another cluster will probably invite this server: one that it is not connected to yet, or the
 // first one by name if all begin at the same time.
-func (e *Engine) expectsInvitation(all []Peer) bool {
-	own, clusters := e.identity().Cluster, map[string]bool{}
+func (m *Member) expectsInvitation(all []Peer) bool {
+	own, clusters := m.identity().Cluster, map[string]bool{}
 	for _, p := range all {
 		if clusters[p.Cluster] = true; p.Cluster < own {
 			return true
 		}
 	}
-	return e.o.Members.Clusters != nil && len(clusters) < e.o.Members.Clusters()
+	return m.net.Clusters != nil && len(clusters) < m.net.Clusters()
 }
 
 // startGroup starts a meta group with the servers that are up, if all of them agree in time.
-func (e *Engine) startGroup(ctx context.Context, there []Peer, patience time.Duration) error {
-	s, group := e.cluster, journal.ID(RandomNode())
-	if ok, err := e.promise(promise{s.self, group}); !ok || err != nil {
+func (m *Member) startGroup(ctx context.Context, there []Peer, patience time.Duration) error {
+	group := journal.ID(RandomNode())
+	if ok, err := m.promise(promise{m.net.Self, group}); !ok || err != nil {
 		return err
 	}
 	agreed := make(chan consensus.Node, len(there))
-	s.mu.Lock()
-	s.starting, s.agreed = group, agreed
-	s.mu.Unlock()
+	m.mu.Lock()
+	m.starting, m.agreed = group, agreed
+	m.mu.Unlock()
 	say := func(step step) {
 		for _, p := range there {
-			if p.Node != s.self {
-				e.send(p.Node, frameBootstrap, &bootstrapMsg{From: s.self, Group: group, Step: step})
+			if p.Node != m.net.Self {
+				m.net.SendJSON(p.Node, frameBootstrap, &bootstrapMsg{From: m.net.Self, Group: group, Step: step})
 			}
 		}
 	}
 	say(stepAsk)
-	founders := []consensus.Node{s.self}
+	founders := []consensus.Node{m.net.Self}
 	wait, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	for len(founders) < len(there) && wait.Err() == nil {
@@ -178,198 +165,178 @@ func (e *Engine) startGroup(ctx context.Context, there []Peer, patience time.Dur
 		case <-wait.Done():
 		}
 	}
-	s.joining.Lock()
-	if len(founders) == len(there) && e.group() == nil {
-		defer s.joining.Unlock()
+	m.joining.Lock()
+	if len(founders) == len(there) && m.group() == nil {
+		defer m.joining.Unlock()
 		slices.Sort(founders)
-		return e.joinGroup(&identity{Node: s.self, Meta: group, InitialVoters: founders})
+		return m.joinGroup(&identity{Node: m.net.Self, Meta: group, InitialVoters: founders})
 	}
-	s.joining.Unlock()
-	s.mu.Lock() // a server has gone, or has given its promise to another one; gather tries again
-	s.starting = 0
-	s.mu.Unlock()
+	m.joining.Unlock()
+	m.mu.Lock() // a server has gone, or has given its promise to another one; gather tries again
+	m.starting = 0
+	m.mu.Unlock()
 	say(stepAbort)
-	return e.release(promise{s.self, group})
+	return m.release(promise{m.net.Self, group})
 }
 
 // awaited is the server that has this one's promise, 0 if there is none.
-func (s *cluster) awaited() consensus.Node {
-	s.joining.Lock()
-	defer s.joining.Unlock()
-	return s.promised.To
+func (m *Member) awaited() consensus.Node {
+	m.joining.Lock()
+	defer m.joining.Unlock()
+	return m.promised.To
 }
 
 // promise returns false if another server already has the promise. That server may have given up without this one being
 // told.
-func (e *Engine) promise(p promise) (bool, error) {
-	s := e.cluster
-	s.joining.Lock()
-	defer s.joining.Unlock()
-	s.mu.Lock()
-	busy := s.starting != 0
-	s.mu.Unlock()
-	switch old := s.promised; {
-	case e.group() != nil || old.To == s.self && busy && p.To != s.self:
+func (m *Member) promise(p promise) (bool, error) {
+	m.joining.Lock()
+	defer m.joining.Unlock()
+	m.mu.Lock()
+	busy := m.starting != 0
+	m.mu.Unlock()
+	switch old := m.promised; {
+	case m.group() != nil || old.To == m.net.Self && busy && p.To != m.net.Self:
 		return false, nil
-	case old.To != 0 && old.To != s.self && old.To != p.To:
-		e.send(old.To, frameBootstrap, &bootstrapMsg{From: s.self, Group: old.Group, Step: stepQuery})
+	case old.To != 0 && old.To != m.net.Self && old.To != p.To:
+		m.net.SendJSON(old.To, frameBootstrap, &bootstrapMsg{From: m.net.Self, Group: old.Group, Step: stepQuery})
 		return false, nil
 	}
-	s.promised = p
-	return true, e.saveIdentity(&identity{Node: s.self, Promised: p})
+	m.promised = p
+	return true, m.saveIdentity(&identity{Node: m.net.Self, Promised: p})
 }
 
 // release ends a promise.
-func (e *Engine) release(p promise) error {
-	s := e.cluster
-	s.joining.Lock()
-	defer s.joining.Unlock()
-	if e.group() != nil || s.promised != p {
+func (m *Member) release(p promise) error {
+	m.joining.Lock()
+	defer m.joining.Unlock()
+	if m.group() != nil || m.promised != p {
 		return nil
 	}
-	s.promised = promise{}
-	return e.saveIdentity(&identity{Node: s.self})
+	m.promised = promise{}
+	return m.saveIdentity(&identity{Node: m.net.Self})
 }
 
 // receiveBootstrap handles a message of another server from before there is a group.
-func (e *Engine) receiveBootstrap(body []byte) error {
+func (m *Member) receiveBootstrap(body []byte) error {
 	var p bootstrapMsg
 	if err := json.Unmarshal(body, &p); err != nil {
 		return fmt.Errorf("a frame of another server: %w", err)
 	}
-	s := e.cluster
 	answer := func(step step) {
-		e.send(p.From, frameBootstrap, &bootstrapMsg{From: s.self, Group: p.Group, Step: step})
+		m.net.SendJSON(p.From, frameBootstrap, &bootstrapMsg{From: m.net.Self, Group: p.Group, Step: step})
 	}
-	s.mu.Lock()
-	mine := s.starting == p.Group
+	m.mu.Lock()
+	mine := m.starting == p.Group
 	if mine && p.Step == stepAgree {
 		select {
-		case s.agreed <- p.From:
+		case m.agreed <- p.From:
 		default: // it has already said so
 		}
 	}
-	s.mu.Unlock()
+	m.mu.Unlock()
 	switch p.Step {
 	case stepAsk:
-		ok, err := e.promise(promise{p.From, p.Group})
+		ok, err := m.promise(promise{p.From, p.Group})
 		if ok && err == nil {
 			answer(stepAgree)
 		}
 		return err
 	case stepQuery:
-		if g := e.group(); !mine && (g == nil || g.id != p.Group) {
+		if g := m.group(); !mine && (g == nil || g.id != p.Group) {
 			answer(stepAbort)
 		}
 	case stepAbort:
-		return e.release(promise{p.From, p.Group})
+		return m.release(promise{p.From, p.Group})
 	}
 	return nil
 }
 
 // receiveInvitation handles an invitation to a group. A server that belongs to a group accepts no other, unless its own group has
 // joined that one.
-func (e *Engine) receiveInvitation(body []byte) error {
+func (m *Member) receiveInvitation(body []byte) error {
 	var in invitation
 	if err := json.Unmarshal(body, &in); err != nil || in.Group == 0 || len(in.InitialVoters) == 0 {
 		return fmt.Errorf("an invitation of another server is not valid: %w", err)
 	}
-	s := e.cluster
-	e.abandonStreams(in.Lost)
+	m.Host.Abandon(in.Lost)
 	if in.Removed {
-		if !s.removed.Swap(true) {
-			e.log.Error("This server was removed from the cluster. To let it keep streams again, start it with an empty store_dir")
+		if !m.removed.Swap(true) {
+			m.Log.Error("This server was removed from the cluster. To let it keep streams again, start it with an empty store_dir")
 		}
 		return nil
 	}
-	if g := e.group(); g != nil {
-		if in.Instead == g.id && !(in.Leaderless && e.led(g.log, nil)) {
+	if g := m.group(); g != nil {
+		if in.Instead == g.id && !(in.Leaderless && m.net.led(g.log, nil)) {
 			g.switchGroup(&in)
 		}
 		return nil
 	}
-	s.joining.Lock()
-	defer s.joining.Unlock()
-	if e.group() != nil || s.promised.To != 0 && s.promised.Group != in.Group {
+	m.joining.Lock()
+	defer m.joining.Unlock()
+	if m.group() != nil || m.promised.To != 0 && m.promised.Group != in.Group {
 		return nil
 	}
-	return e.joinGroup(&identity{Node: s.self, Meta: in.Group, InitialVoters: in.InitialVoters})
-}
-
-func (e *Engine) send(to consensus.Node, kind byte, v any) {
-	if body, err := json.Marshal(v); err == nil {
-		e.o.Members.Send(to, append([]byte{kind}, body...)) // it is repeated if it gets lost
-	}
+	return m.joinGroup(&identity{Node: m.net.Self, Meta: in.Group, InitialVoters: in.InitialVoters})
 }
 
 // joinGroup makes this server a member of a meta group from now on, including after a restart.
-func (e *Engine) joinGroup(id *identity) error {
-	if err := e.saveIdentity(id); err != nil {
+func (m *Member) joinGroup(id *identity) error {
+	if err := m.saveIdentity(id); err != nil {
 		return err
 	}
-	if old := e.cluster.group.Load(); old != nil {
+	if old := m.current.Load(); old != nil {
 		old.end()
 	}
-	g, err := openGroup(e, id)
+	g, err := openGroup(m, id)
 	if err != nil {
 		return err
 	}
-	e.cluster.group.Store(g)
-	g.tasks.Go("roster", g.reconcile)
+	m.current.Store(g)
+	g.tasks.Go("reconcile", g.reconcile)
 	g.tasks.Go("membership", g.maintain)
-	g.tasks.Go("merging", g.merge)
-	g.tasks.Go("survivors", g.rescueStreams)
+	g.tasks.Go("merging", g.merger.run)
+	g.tasks.Go("replica counts", g.Placer.maintain)
+	m.Host.Joined(g, g.tasks)
 	return nil
 }
 
 // maintain keeps the roster up to date, and the groups as it specifies. It also invites new servers.
 func (g *Group) maintain(ctx context.Context) {
-	look, audit, unknown := time.NewTicker(pollEvery), time.NewTicker(auditEvery), time.Now()
+	look := time.NewTicker(pollEvery)
 	defer look.Stop()
-	defer audit.Stop()
 	for kept := false; ; {
-		for _, p := range g.engine.present() {
+		for _, p := range g.member.present() {
 			switch {
 			case g.IsRemoved(p.Node):
-				if g.leads.Load() {
-					g.engine.send(p.Node, frameInvite, &invitation{From: g.engine.cluster.self, Group: g.id, InitialVoters: g.initialVoters, Removed: true, Lost: g.rescuedFrom(p.Node)})
+				if g.IsLeader() {
+					g.net.SendJSON(p.Node, frameInvite, &invitation{From: g.net.Self, Group: g.id, InitialVoters: g.initialVoters, Removed: true, Lost: g.Losses.rescuedFrom(p.Node)})
 				}
-			case p.Meta == 0 && (g.leads.Load() || slices.Contains(g.initialVoters, p.Node)):
-				g.engine.send(p.Node, frameInvite, &invitation{From: g.engine.cluster.self, Group: g.id, InitialVoters: g.initialVoters})
+			case p.Meta == 0 && (g.IsLeader() || slices.Contains(g.initialVoters, p.Node)):
+				g.net.SendJSON(p.Node, frameInvite, &invitation{From: g.net.Self, Group: g.id, InitialVoters: g.initialVoters})
 			case g.hasAbsorbed(p.Meta), g.continues(p.Meta):
-				g.engine.send(p.Node, frameInvite, &invitation{From: g.engine.cluster.self, Group: g.id, InitialVoters: g.initialVoters, Instead: p.Meta, Leaderless: !g.hasAbsorbed(p.Meta)})
+				g.net.SendJSON(p.Node, frameInvite, &invitation{From: g.net.Self, Group: g.id, InitialVoters: g.initialVoters, Instead: p.Meta, Leaderless: !g.hasAbsorbed(p.Meta)})
 			}
 		}
-		if g.leads.Load() {
-			g.registerServers(ctx)
-			g.raiseVersion(ctx)
-			g.reconcileVoters()
+		if g.IsLeader() {
+			g.voters.registerServers(ctx)
+			g.voters.raiseVersion(ctx)
+			g.voters.reconcile()
 		}
 		if !kept && g.Upgraded() {
 			kept = g.Save() == nil // after a restart, streams need not wait until this server has read the log again
 		}
-		g.reconcileMembers(ctx)
-		g.adviseLeader()
-		g.watchStreams()
-		if err := g.registerOwn(ctx); err == nil {
-			unknown = time.Now()
-		} else if ctx.Err() == nil && time.Since(unknown) > enterMax {
-			unknown = time.Now()
-			g.engine.log.Warn(fmt.Sprintf("The other servers do not know yet which streams this one has: %v", err))
-		}
 		select {
 		case <-ctx.Done():
 			return
-		case <-audit.C:
-			g.engine.auditStreams()
 		case <-look.C:
 		}
 	}
 }
 
 // registerServers adds the servers that are up to the roster. The leader does that for all.
-func (g *Group) registerServers(ctx context.Context) {
-	for _, p := range g.engine.present() {
+func (v *voters) registerServers(ctx context.Context) {
+	g := v.g
+	for _, p := range g.member.present() {
 		now := &Server{Node: p.Node, Name: p.Name, Cluster: p.Cluster, Tags: p.Tags, Version: p.Version}
 		g.mu.Lock()
 		known := reflect.DeepEqual(g.state.Servers[p.Node], now)
@@ -379,7 +346,7 @@ func (g *Group) registerServers(ctx context.Context) {
 		}
 		switch err := g.Propose(ctx, &Command{Server: now}); {
 		case errors.Is(err, ErrRemoved):
-			g.engine.warnOnce(p.Node, fmt.Sprintf("Server %s: %v", p.Name, err))
+			g.member.warnOnce(p.Node, fmt.Sprintf("Server %s: %v", p.Name, err))
 		case errors.Is(err, ErrNoQuorum):
 			return // streams do not have to wait for that
 		}
@@ -387,7 +354,8 @@ func (g *Group) registerServers(ctx context.Context) {
 }
 
 // raiseVersion makes the servers use everything that all of them understand.
-func (g *Group) raiseVersion(ctx context.Context) {
+func (v *voters) raiseVersion(ctx context.Context) {
+	g := v.g
 	g.mu.Lock()
 	upgraded := g.state.CanUpgrade(g.members.Voters)
 	g.mu.Unlock()
@@ -397,16 +365,12 @@ func (g *Group) raiseVersion(ctx context.Context) {
 }
 
 // warnOnce reports a problem with another server, once.
-func (e *Engine) warnOnce(node consensus.Node, text string) {
-	s := e.cluster
-	s.mu.Lock()
-	known := s.warned[node]
-	if s.warned == nil {
-		s.warned = map[consensus.Node]bool{}
-	}
-	s.warned[node] = true
-	s.mu.Unlock()
+func (m *Member) warnOnce(node consensus.Node, text string) {
+	m.mu.Lock()
+	known := m.warned[node]
+	m.warned[node] = true
+	m.mu.Unlock()
 	if !known {
-		e.log.Error(text)
+		m.Log.Error(text)
 	}
 }

@@ -67,7 +67,7 @@ const directGroup = "_sys_"
 // updateSubs makes the leader answer direct gets, if the stream's configuration allows them.
 func (d *directGets) updateSubs() {
 	p := d.p
-	if allowed := p.engine.cluster != nil && p.assignment.Load().Config.AllowDirect; !allowed || p.leads.Load() {
+	if allowed := p.env.Net != nil && p.Assignment().Config.AllowDirect; !allowed || p.IsLeader() {
 		d.set(allowed)
 	}
 }
@@ -75,8 +75,8 @@ func (d *directGets) updateSubs() {
 // coverForLeader makes a follower accept direct gets for as long as there is no leader. It is called periodically.
 func (d *directGets) coverForLeader() {
 	p := d.p
-	if log := p.log.Load(); log != nil && !p.leads.Load() {
-		d.set(p.assignment.Load().Config.AllowDirect && log.Leader() == 0)
+	if log := p.Log(); log != nil && !p.IsLeader() {
+		d.set(p.Assignment().Config.AllowDirect && log.Leader() == 0)
 	}
 }
 
@@ -91,18 +91,18 @@ func (d *directGets) set(on bool) {
 	}
 	d.subs = nil
 	for _, sub := range old {
-		p.tenant.account.Unsubscribe(sub)
+		p.Tenant.Account.Unsubscribe(sub)
 	}
 	if on {
-		to := "$JS.API.DIRECT.GET." + p.name
-		for _, subj := range append(p.engine.addresses(to), p.engine.addresses(to+".>")...) {
+		to := "$JS.API.DIRECT.GET." + p.Name
+		for _, subj := range append(p.env.addresses(to), p.env.addresses(to+".>")...) {
 			sub := sublist.NewSub(d, []byte(subj), []byte(directGroup), nil)
 			d.subs = append(d.subs, sub)
-			p.tenant.account.Subscribe(sub)
+			p.Tenant.Account.Subscribe(sub)
 		}
 	}
 	d.mu.Unlock()
-	p.tenant.account.Tell(false)
+	p.Tenant.Account.Tell(false)
 }
 
 // stop ends it permanently.
@@ -116,7 +116,7 @@ func (d *directGets) stop() {
 func (d *directGets) Deliver(run []wire.Msg, _ *sublist.Sub, b *sublist.Batch) (taken int) {
 	for i := range run {
 		m := &run[i]
-		if len(m.Reply) == 0 || d.p.leads.Load() && d.tryLast(m, b) || d.queueGet(m, b) {
+		if len(m.Reply) == 0 || d.p.IsLeader() && d.tryLast(m, b) || d.queueGet(m, b) {
 			taken++
 		}
 	}
@@ -135,7 +135,7 @@ func (d *directGets) queueGet(m *wire.Msg, b *sublist.Batch) bool {
 	if d.waitingBytes.Load() > directWaiting {
 		return false
 	}
-	if p.leads.Load() {
+	if p.IsLeader() {
 		g := getQueues.Get().(*getQueue)
 		g.add(m)
 		d.waitingBytes.Add(g.size())
@@ -168,7 +168,7 @@ func (d *directGets) Flush() {
 // answerLatest answers once this server has everything that is committed now.
 func (d *directGets) answerLatest(g *getQueue) {
 	p := d.p
-	log := p.log.Load()
+	log := p.Log()
 	if log == nil {
 		p.Do(func() { d.forwardGets(g) })
 		return
@@ -234,17 +234,17 @@ func (d *directGets) forwardGets(g *getQueue) {
 	p := d.p
 	defer g.free()
 	d.waitingBytes.Add(-g.size())
-	log := p.log.Load()
+	log := p.Log()
 	leaderless := p.ended == nil && (log == nil || log.Leader() == 0)
 	if !leaderless {
 		d.set(false)
 	}
 	for i := range g.list {
 		one := &g.list[i]
-		if subject := string(g.at(one.subject)); !leaderless && p.tenant.listens(subject) {
-			p.tenant.client.Request(subject, string(g.at(one.reply)), g.at(one.header), g.at(one.body))
+		if subject := string(g.at(one.subject)); !leaderless && p.Tenant.listens(subject) {
+			p.Tenant.Client.Request(subject, string(g.at(one.reply)), g.at(one.header), g.at(one.body))
 		} else {
-			p.tenant.client.Publish(string(g.at(one.reply)), "", statusHeader("503 "+jsapi.ErrClusterNotAvail.Description), nil)
+			p.Tenant.Client.Publish(string(g.at(one.reply)), "", statusHeader("503 "+jsapi.ErrClusterNotAvail.Description), nil)
 		}
 	}
 }
@@ -254,8 +254,8 @@ type mirrorSink Partition
 
 func (d *mirrorSink) Deliver(run []wire.Msg, sub *sublist.Sub, b *sublist.Batch) int {
 	p := (*Partition)(d)
-	t, g, config := p.tenant, p.engine.group(), p.assignment.Load().Config
-	if !config.MirrorDirect || config.Mirror == nil || t.partition([]byte(config.Mirror.Name)) != nil || g != nil && g.Lookup(t.account.Name, config.Mirror.Name) != nil {
+	t, config := p.Tenant, p.Assignment().Config
+	if !config.MirrorDirect || config.Mirror == nil || t.Partition([]byte(config.Mirror.Name)) != nil || p.env.metadata.Lookup(t.Account.Name, config.Mirror.Name) != nil {
 		return 0
 	}
 	return p.directGets.Deliver(run, sub, b)

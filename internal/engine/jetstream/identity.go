@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"path/filepath"
 
+	"dunlin/internal/base/disk"
 	"dunlin/internal/engine/consensus"
 	"dunlin/internal/engine/journal"
 )
@@ -29,38 +30,38 @@ type identity struct {
 	Promised promise `json:"promised,omitzero"`
 }
 
-func (e *Engine) identityPath() string { return filepath.Join(e.o.Dir, identityFile) }
+func (m *Member) identityPath() string { return filepath.Join(m.Dir, identityFile) }
 
-// loadIdentity reads the identity of this server, or creates a new one.
-func (e *Engine) loadIdentity() (*identity, error) {
+// loadIdentity reads the identity of this server, or creates one with the given number; 0 means a random one.
+func (m *Member) loadIdentity(node consensus.Node) (*identity, error) {
 	id := new(identity)
-	err := readSealed(e.o.FS, e.identityPath(), identityMagic, id)
+	err := readSealed(m.FS, m.identityPath(), identityMagic, id)
 	if !errors.Is(err, fs.ErrNotExist) {
 		return id, err
 	}
-	if id.Node = e.o.Members.Self; id.Node == 0 {
+	if id.Node = node; id.Node == 0 {
 		id.Node = RandomNode()
 	}
-	return id, e.saveIdentity(id)
+	return id, m.saveIdentity(id)
 }
 
 // checkAlone refuses a folder whose streams are shared with other servers: on its own, this server would miss their
 // decisions, and forget its votes.
-func (e *Engine) checkAlone() error {
+func checkAlone(fsys disk.FS, dir string) error {
 	id := new(identity)
-	switch err := readSealed(e.o.FS, e.identityPath(), identityMagic, id); {
+	switch err := readSealed(fsys, filepath.Join(dir, identityFile), identityMagic, id); {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil
 	case err != nil:
 		return err
 	case id.Meta != 0:
-		return fmt.Errorf("%s belongs to a server of a cluster; bring the cluster block of the configuration back, or name another store_dir", e.o.Dir)
+		return fmt.Errorf("%s belongs to a server of a cluster; bring the cluster block of the configuration back, or name another store_dir", dir)
 	}
 	return nil
 }
 
-func (e *Engine) saveIdentity(id *identity) error {
-	return writeSealed(e.o.FS, e.identityPath(), identityMagic, id)
+func (m *Member) saveIdentity(id *identity) error {
+	return writeSealed(m.FS, m.identityPath(), identityMagic, id)
 }
 
 // RandomNode returns a random number for a server or replica. Raft reserves 0 and the highest ones.

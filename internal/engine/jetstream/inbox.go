@@ -199,7 +199,7 @@ func (in *inbox) currentBatch() *batch {
 // Deliver implements sublist.Sink for messages that the stream stores.
 func (in *inbox) Deliver(run []wire.Msg, sub *sublist.Sub, b *sublist.Batch) int {
 	p := in.p
-	o, domain := &p.engine.o, jsapi.DomainLen(sub.Subject())
+	o, domain := p.env, jsapi.DomainLen(sub.Subject())
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	if in.closed {
@@ -264,14 +264,14 @@ func stored(header []byte) []byte {
 
 // Keeps implements broker.Keeper.
 func (in *inbox) Keeps(subj string) (stream, as string) {
-	if t := in.p.assignment.Load().Config.SubjectTransform; t != nil {
+	if t := in.p.Assignment().Config.SubjectTransform; t != nil {
 		if to, err := mapping.NewTransform(t.Source, t.Destination); err == nil {
 			if as, ok := to.Apply(nil, []byte(subj), 0); ok {
-				return in.p.name, string(as)
+				return in.p.Name, string(as)
 			}
 		}
 	}
-	return in.p.name, subj
+	return in.p.Name, subj
 }
 
 // requestFlush makes the publisher of b wake the loop once it has delivered everything.
@@ -315,7 +315,7 @@ func (in *inbox) HoldBack(ctx context.Context, by int64, brief bool) (late bool)
 	for in.held > by/2 && ctx.Err() == nil && !in.closed {
 		in.drained.Wait()
 	}
-	return in.held > in.p.engine.o.BufferedBytes/4*3
+	return in.held > in.p.env.BufferedBytes/4*3
 }
 
 // stopWaiting stops the loop from waiting for the log, which has been closed: without a majority, it would never report what
@@ -338,7 +338,7 @@ func (in *inbox) wake() {
 	}
 	in.active, in.called = true, true
 	in.mu.Unlock()
-	if start && !in.p.engine.tasks.Go("stream", in.p.loop.run) {
+	if start && !in.p.env.Tasks.Go("stream", in.p.loop.run) {
 		in.mu.Lock()
 		in.active, in.closed = false, true
 		in.drained.Broadcast()
@@ -448,7 +448,7 @@ func (p *Partition) ask(run func(), refuse func(*jsapi.Error)) {
 	})
 	select {
 	case <-done:
-	case <-p.engine.tasks.Context().Done():
+	case <-p.env.Tasks.Context().Done():
 	}
 }
 

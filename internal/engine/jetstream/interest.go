@@ -7,24 +7,24 @@ import (
 )
 
 // listens reports whether anybody subscribes to a subject.
-func (t *tenant) listens(subj string) bool {
+func (t *Tenant) listens(subj string) bool {
 	var r sublist.Result
-	t.account.Subs.Match([]byte(subj), &r)
+	t.Account.Subs.Match([]byte(subj), &r)
 	return !r.Empty()
 }
 
 // hasReceiver reports whether a subscriber has asked for a deliver subject by name, in the given queue group or in none.
 // A wildcard subscription does not count: a client that only watches the traffic must not consume messages that are
 // kept for another one.
-func (t *tenant) hasReceiver(subj, group string) bool {
-	return t.account.Subs.HasLiteral(subj, group) || group == "" && t.assumesInterest(subj)
+func (t *Tenant) hasReceiver(subj, group string) bool {
+	return t.Account.Subs.HasLiteral(subj, group) || group == "" && t.assumesInterest(subj)
 }
 
 // assumesInterest reports whether subj is sent to a cluster that does not announce its plain subscriptions, as with
 // nats-server before 2.9. The gateway of such a cluster is among the peers, instead of among the other clusters.
-func (t *tenant) assumesInterest(subj string) bool {
+func (t *Tenant) assumesInterest(subj string) bool {
 	var r sublist.Result
-	t.account.Subs.Match([]byte(subj), &r)
+	t.Account.Subs.Match([]byte(subj), &r)
 	return slices.ContainsFunc(r.Peers, func(s *sublist.Sub) bool {
 		_, gateway := s.Sink.(sublist.FarSink)
 		return gateway

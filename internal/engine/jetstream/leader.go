@@ -18,7 +18,7 @@ import (
 // the clients that wait for them, and the deliveries of its consumers. It belongs to the stream's loop. When it ends,
 // nothing of it remains.
 type leader struct {
-	p    *Partition
+	p         *Partition
 	replica   *replica.Replica
 	term      uint64
 	proposals []proposal
@@ -91,27 +91,27 @@ func (p *Partition) becomeLeader(term uint64) {
 // subscribeAPI subscribes to the messages of clients to consumers, in a cluster. Only the leader does that, so other servers
 // do not receive them.
 func (l *leader) subscribeAPI() {
-	t, name := l.p.tenant, l.p.name
-	if t.engine.cluster == nil {
+	t, name := l.p.Tenant, l.p.Name
+	if t.Env.Net == nil {
 		return
 	}
 	subscribe := func(sink sublist.Sink, to string) {
-		for _, subj := range t.engine.addresses(to) {
+		for _, subj := range t.Env.addresses(to) {
 			sub := sublist.NewSub(sink, []byte(subj), nil, nil)
 			l.subs = append(l.subs, sub)
-			t.account.Subscribe(sub)
+			t.Account.Subscribe(sub)
 		}
 	}
 	for _, scope := range t.replyScopes() {
 		subscribe((*ackSink)(t), jsapi.Scoped("$JS.ACK."+name+".>", scope))
 		subscribe((*flowSink)(t), jsapi.Scoped("$JS.FC."+name+".>", scope))
 	}
-	subscribe((*apiSink)(t), "$JS.API.CONSUMER.MSG.NEXT."+name+".*")
-	if m := l.p.assignment.Load().Config.Mirror; m != nil {
+	subscribe((*pullSink)(t), "$JS.API.CONSUMER.MSG.NEXT."+name+".*")
+	if m := l.p.Assignment().Config.Mirror; m != nil {
 		subscribe((*mirrorSink)(l.p), "$JS.API.DIRECT.GET."+m.Name)
 		subscribe((*mirrorSink)(l.p), "$JS.API.DIRECT.GET."+m.Name+".>")
 	}
-	t.account.Tell(false)
+	t.Account.Tell(false)
 }
 
 // unsubscribeAPI undoes reach.
@@ -120,10 +120,10 @@ func (l *leader) unsubscribeAPI() {
 		return
 	}
 	for _, sub := range l.subs {
-		l.p.tenant.account.Unsubscribe(sub)
+		l.p.Tenant.Account.Unsubscribe(sub)
 	}
 	l.subs = nil
-	l.p.tenant.account.Tell(false)
+	l.p.Tenant.Account.Tell(false)
 }
 
 // stepDown ends the leader: another server now leads, or none. Clients that are waiting for messages receive reason, and
@@ -189,7 +189,7 @@ func (l *leader) handOver(transfer func()) {
 	l.leaving = true
 	l.stop(func() {
 		transfer()
-		p.engine.tasks.Go("hand over", func(ctx context.Context) {
+		p.env.Tasks.Go("hand over", func(ctx context.Context) {
 			wait := time.NewTimer(handOverMax)
 			defer wait.Stop()
 			select {

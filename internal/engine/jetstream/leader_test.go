@@ -41,7 +41,9 @@ func newTester(t *testing.T, fs disk.FS) *tester {
 	return w
 }
 
-func (w *tester) stream(name string) *Partition { return w.engine.tenants["A"].partition([]byte(name)) }
+func (w *tester) stream(name string) *Partition {
+	return w.engine.env.Tenant("A").Partition([]byte(name))
+}
 
 // ask sends a request. The responses are sent to the channel.
 func (w *tester) ask(subject, body string) <-chan string {
@@ -188,7 +190,7 @@ func TestStreamFailsAtItsCheckpoint(t *testing.T) {
 		return nil
 	})
 	p := w.stream("S")
-	p.enqueue(nil, op{run: func() { p.engine.space.checkpoint = 0 }, refuse: func(err *jsapi.Error) { t.Error(err) }})
+	p.enqueue(nil, op{run: func() { p.env.CheckpointBytes = 0 }, refuse: func(err *jsapi.Error) { t.Error(err) }})
 	w.expect(waits, "409 Leadership Change")
 }
 
@@ -201,7 +203,7 @@ func TestPutAwayStreamThatFails(t *testing.T) {
 	config := *update.Config
 	config.SubjectTransform = &jsapi.SubjectTransform{Source: ">", Destination: "{{unknown()}}"}
 	update.Config = &config // as if a crash had interrupted the update
-	if err := w.engine.Enable(w.engine.tenants["A"].account, nil); err != nil {
+	if err := w.engine.Enable(w.engine.env.Tenant("A").Account, nil); err != nil {
 		t.Fatal(err)
 	}
 	for range 2 {

@@ -107,7 +107,7 @@ func (lp *loop) step() bool {
 	}
 	now := p.now()
 	if p.out.pub == nil { // it was idle
-		p.out.pub = broker.New(p.tenant.account, rand.Uint64())
+		p.out.pub = broker.New(p.Tenant.Account, rand.Uint64())
 	}
 	p.out.pub.Now = time.Now().UnixNano()
 	lp.prepare(now)
@@ -354,6 +354,6 @@ func (lp *loop) schedule() {
 	}
 	if next != lp.planned {
 		lp.planned = next
-		p.engine.scheduler.Set(p, next)
+		p.env.scheduler.Set(p, next)
 	}
 }

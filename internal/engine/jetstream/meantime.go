@@ -45,30 +45,30 @@ func waits(to *jsapi.Address, reply int, header []byte) bool {
 }
 
 // holdForLeader keeps a call about a stream whose leader is changing.
-func (t *tenant) holdForLeader(to *jsapi.Address, m *wire.Msg, b *sublist.Batch) bool {
+func (s *Service) holdForLeader(to *jsapi.Address, m *wire.Msg, b *sublist.Batch) bool {
 	header := m.Body[:m.Header]
 	if !waits(to, len(m.Reply), header) {
 		return false
 	}
-	p := t.partition([]byte(to.Stream))
-	if p == nil || p.log.Load() == nil {
+	p := s.Partition([]byte(to.Stream))
+	if p == nil || p.Log() == nil {
 		return false
 	}
 	who := b.Origin
 	last := false
 	switch _, server := who.(sublist.PeerSink); {
 	case p.LedLast(), idempotent[to.Call] && wire.Field(header, hdrResent) == nil:
-		if p.LedElsewhere() && !p.log.Load().Between() {
+		if p.LedElsewhere() && !p.Log().Between() {
 			return false // that leader has received the call, too
 		}
 		last = !idempotent[to.Call]
 	case p.LedElsewhere(), server && wire.Field(header, hdrResent) == nil:
 		return false
 	}
-	return t.client.Take(func(m *local.Msg) {
-		r := &request{tenant: t, to: to, who: who, msg: m}
+	return s.Client.Take(func(m *local.Msg) {
+		r := &request{svc: s, to: to, who: who, msg: m}
 		r.again, r.last = r.start, last
-		if !t.admit() {
+		if !s.admit() {
 			r.fail(jsapi.ErrClusterNotAvail)
 			return
 		}
@@ -79,23 +79,13 @@ func (t *tenant) holdForLeader(to *jsapi.Address, m *wire.Msg, b *sublist.Batch)
 // LedLast reports whether this server was the last one to lead the stream before the current or the next leader.
 func (p *Partition) LedLast() bool {
 	led := p.ledIn.Load()
-	return led > 0 && p.log.Load().Term() <= led+1
+	return led > 0 && p.Log().Term() <= led+1
 }
 
 // LedElsewhere reports whether another server leads a replicated stream, as far as this server knows.
 func (p *Partition) LedElsewhere() bool {
-	at := p.assignment.Load().Locations()[p.log.Load().Leader()]
-	return at != 0 && at != p.engine.cluster.self && p.engine.up(at)
-}
-
-// declined handles a call that the loop of a stream has refused to execute.
-func (r *request) declined(p *Partition, why *jsapi.Error) {
-	if why != jsapi.ErrClusterNotAvail || p.ended != nil || p.log.Load() == nil || !waits(r.to, len(r.msg.Reply), r.msg.Header) {
-		r.fail(why)
-		return
-	}
-	r.loop = nil
-	r.awaitTurn(p) // this server is handing over
+	at := p.Assignment().Locations()[p.Log().Leader()]
+	return at != 0 && at != p.env.Net.Self && p.env.Net.up(at)
 }
 
 // awaitTurn executes the call when this server leads the stream, or sends it again when another one does.
@@ -115,10 +105,10 @@ func (r *request) awaitTurn(p *Partition) {
 				return
 			case <-look.C:
 			}
-			elsewhere, here := p.LedElsewhere(), p.leads.Load()
+			elsewhere, here := p.LedElsewhere(), p.IsLeader()
 			switch {
 			case r.last && (here || elsewhere && !p.LedLast()): // the leader in between has handled the call
-				r.tenant.api.open.Add(-1)
+				r.svc.counts.open.Add(-1)
 				return
 			case elsewhere:
 				r.resend()
@@ -132,17 +122,19 @@ func (r *request) awaitTurn(p *Partition) {
 }
 
 func (r *request) resend() {
-	r.tenant.api.open.Add(-1)
+	r.svc.counts.open.Add(-1)
 	times, _ := strconv.Atoi(string(wire.Field(r.msg.Header, hdrResent))) // 0 if there is none
 	if times < resendMax {
-		r.tenant.client.Request(r.msg.Subject, r.msg.Reply, wire.SetField(nil, r.msg.Header, hdrResent, strconv.AppendInt(nil, int64(times+1), 10)), r.msg.Payload)
+		r.svc.Client.Request(r.msg.Subject, r.msg.Reply, wire.SetField(nil, r.msg.Header, hdrResent, strconv.AppendInt(nil, int64(times+1), 10)), r.msg.Payload)
 	}
 }
 
-// arrivedCalls are the calls that a new leader has received, by the hash of their subjects.
+// arrivedCalls are the calls that new leaders on this server have received, by the hash of their subjects and the time
+// of the election. Each is remembered for at least resendWindow.
 type arrivedCalls struct {
-	mu   sync.Mutex
-	list map[uint64]arrived
+	mu          sync.Mutex
+	list, older map[uint64]arrived
+	rotated     time.Time // when list became older
 }
 
 // arrived says how a call arrived: from the client, and as a repetition.
@@ -153,27 +145,26 @@ const arrivedMax = 1 << 17
 
 var arrivedSeed = maphash.MakeSeed()
 
-func (c *arrivedCalls) clear() {
+// repeats reports whether a leader, which has led since a Unix time in ns, has already received a call. Clients may use
+// the same reply subject for several calls, so a second call from the client counts as a repetition only once, and only
+// if the call must not be executed twice.
+func (c *arrivedCalls) repeats(since int64, call jsapi.Call, m *local.Msg) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.list = nil
-}
-
-// repeats reports whether the leader, which has led since a Unix time in ns, has already received a call. Clients may
-// use the same reply subject for several calls, so a second call from the client counts as a repetition only once, and
-// only if the call must not be executed twice.
-func (c *arrivedCalls) repeats(since int64, call jsapi.Call, m *local.Msg) bool {
+	if now := time.Now(); now.Sub(c.rotated) > resendWindow {
+		c.list, c.older, c.rotated = nil, c.list, now
+	}
 	if m.Reply == "" || time.Since(time.Unix(0, since)) > resendWindow {
-		c.clear()
 		return false
 	}
-	key, again := maphash.Comparable(arrivedSeed, [2]string{m.Subject, m.Reply}), wire.Field(m.Header, hdrResent) != nil
-	c.mu.Lock()
-	defer c.mu.Unlock()
+	key, again := maphash.Comparable(arrivedSeed, [2]string{m.Subject, m.Reply})+uint64(since), wire.Field(m.Header, hdrResent) != nil
+	old, had := c.list[key]
+	if !had {
+		old, had = c.older[key]
+	}
 	if c.list == nil {
 		c.list = map[uint64]arrived{}
 	}
-	old, had := c.list[key]
 	if had || len(c.list) < arrivedMax {
 		c.list[key] = arrived{first: old.first || !again, again: old.again || again}
 	}

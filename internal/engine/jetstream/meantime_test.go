@@ -24,13 +24,14 @@ func TestRepeatedCalls(t *testing.T) {
 		{jsapi.StreamNames, "scsc", "++-+"},
 	} {
 		var arrived arrivedCalls
+		elected := time.Now().UnixNano()
 		var made strings.Builder
 		for _, from := range tt.come {
 			m := &local.Msg{Subject: "call", Reply: "reply"}
 			if from == 's' {
 				m.Header = []byte("NATS/1.0\r\n" + hdrResent + ": 1\r\n\r\n")
 			}
-			if arrived.repeats(time.Now().UnixNano(), tt.call, m) {
+			if arrived.repeats(elected, tt.call, m) {
 				made.WriteByte('-')
 			} else {
 				made.WriteByte('+')

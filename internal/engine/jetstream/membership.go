@@ -10,15 +10,20 @@ import (
 	"dunlin/internal/engine/consensus"
 )
 
+// A replica is current if it lacks at most currentWithin entries, and was heard from within heardWithin.
 const (
-	currentWithin = 100             // entries that a current replica may be missing
-	votesWithin   = 10              // entries that it may be missing when it begins to vote: each may have many megabytes, and a majority may have to wait for them
-	heardWithin   = 2 * time.Second // since a current replica was last heard from
+	currentWithin = 100
+	heardWithin   = 2 * time.Second
 )
+
+// votesWithin is how many entries a learner may lack when it becomes a voter: each may have many megabytes, and a
+// majority may have to wait for them.
+const votesWithin = 10
 
 // reconcileMembers takes the next step towards giving a group the wanted replicas. This server leads the group. It reports
 // whether there is nothing left to do.
-func (p *Partition) reconcileMembers(log *consensus.Log, want []ReplicaRef) (done bool, err error) {
+func (p *Partition) reconcileMembers(want []ReplicaRef) (done bool, err error) {
+	log := p.Log()
 	status := log.Status()
 	list := make([]placement.Replica, len(want))
 	servers := map[consensus.Node]consensus.Node{}
@@ -80,20 +85,12 @@ func (a *Assignment) Locations() map[consensus.Node]consensus.Node {
 }
 
 // reconcileMembers changes the members of the groups that this server leads, if the roster wants different ones.
-func (g *Group) reconcileMembers(ctx context.Context) {
-	e := g.engine
-	var changing []*Partition
-	e.mu.RLock()
-	for _, p := range e.byID {
-		if p.leads.Load() && p.Replicated() && p.settledAt.Load() != p.assignment.Load().Revision+1 {
-			changing = append(changing, p)
-		}
-	}
-	e.mu.RUnlock()
+func (rc *reconciler) reconcileMembers(ctx context.Context, g *Group) {
+	changing := rc.env.Select(func(p *Partition) bool { return p.IsLeader() && p.Replicated() && !p.MembersSettled() })
 	silent := false // most servers cannot be reached
 	for _, p := range changing {
-		a := p.assignment.Load()
-		done, err := p.reconcileMembers(p.log.Load(), a.Replicas)
+		a := p.Assignment()
+		done, err := p.reconcileMembers(a.Replicas)
 		if err != nil || !done {
 			continue // it is tried again soon
 		}
@@ -106,21 +103,28 @@ func (g *Group) reconcileMembers(ctx context.Context) {
 				continue
 			}
 		}
-		p.settledAt.Store(a.Revision + 1)
+		p.SetMembersSettled(a.Revision)
 	}
 }
 
 // awayMax is how long a server may be down before another one votes instead.
 const awayMax = time.Minute
 
-// reconcileVoters makes all servers of the roster that are up members of the meta group, and chooses the voters among them.
-func (g *Group) reconcileVoters() {
+// voters keeps the list of servers up to date, and chooses those that vote. Only the meta leader uses it.
+type voters struct {
+	g        *Group
+	lastSeen map[consensus.Node]time.Time // when each member was last up
+}
+
+// reconcile makes all servers of the roster that are up members of the meta group, and chooses the voters among them.
+func (v *voters) reconcile() {
+	g := v.g
 	status := g.log.Status()
 	if !status.Settled {
 		return
 	}
 	here := map[consensus.Node]bool{}
-	for _, p := range g.engine.present() {
+	for _, p := range g.member.present() {
 		here[p.Node] = p.Meta == g.id
 	}
 	var change consensus.Change
@@ -136,12 +140,12 @@ func (g *Group) reconcileVoters() {
 	var deciders []placement.Decider
 	var members []placement.Member
 	for _, r := range status.Replicas {
-		if _, known := g.lastSeen[r.Replica]; here[r.Replica] || !known {
-			g.lastSeen[r.Replica] = time.Now()
+		if _, known := v.lastSeen[r.Replica]; here[r.Replica] || !known {
+			v.lastSeen[r.Replica] = time.Now()
 		}
 		n, voter := uint64(r.Replica), !r.Learner
 		if !g.IsRemoved(r.Replica) {
-			d := placement.Decider{Number: n, Voter: voter, Current: current(r), Away: time.Since(g.lastSeen[r.Replica]) > awayMax}
+			d := placement.Decider{Number: n, Voter: voter, Current: current(r), Away: time.Since(v.lastSeen[r.Replica]) > awayMax}
 			if s := g.Server(r.Replica); s != nil { // otherwise it has never been up
 				d.Cluster = s.Cluster
 			}

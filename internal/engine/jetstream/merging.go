@@ -12,6 +12,7 @@ import (
 
 	"dunlin/internal/engine/consensus"
 	"dunlin/internal/engine/journal"
+	"dunlin/internal/proto/jsapi"
 )
 
 // Two groups that meet become one, for example when two clusters that both have streams are connected. The group with
@@ -32,14 +33,32 @@ const (
 	mergeLate      = time.Minute     // until it is reported that two groups are unable to merge
 )
 
-// importRequest is a request to the group that is being joined.
+// importRequest asks a group to take over streams of the group that is joining it.
 type importRequest struct {
 	Into journal.ID `json:"into"`
 	What *Import    `json:"what"`
 }
 
-// merge joins a group with a smaller number, if there is one. Only the leader does that.
-func (g *Group) merge(ctx context.Context) {
+// importCall is the message that carries an importRequest.
+type importCall struct {
+	Import importRequest `json:"bring"`
+}
+
+type importResponse struct {
+	Imported bool   `json:"brought,omitempty"`
+	Refused  string `json:"refused,omitempty"` // why not
+}
+
+func (m *Member) answerImport(_ consensus.Node, q *importCall) importResponse {
+	refused := m.receiveImport(&q.Import)
+	return importResponse{refused == "", refused}
+}
+
+// merger makes a group join another one.
+type merger struct{ g *Group }
+
+// run joins a group with a smaller number, if there is one. Only the leader does that.
+func (mg *merger) run(ctx context.Context) {
 	look := time.NewTicker(pollEvery)
 	defer look.Stop()
 	var apart, joined time.Time
@@ -49,11 +68,11 @@ func (g *Group) merge(ctx context.Context) {
 			return
 		case <-look.C:
 		}
-		if g.isMerging(); !g.leads.Load() || time.Since(joined) < inviteMax {
+		if mg.g.isMerging(); !mg.g.IsLeader() || time.Since(joined) < inviteMax {
 			continue
 		}
-		err, other := g.joinOther(ctx), g.foreignPeer()
-		if err == nil && g.joining() != 0 {
+		err, other := mg.joinOther(ctx), mg.foreignPeer()
+		if err == nil && mg.joining() != 0 {
 			joined = time.Now()
 		}
 		switch {
@@ -63,38 +82,39 @@ func (g *Group) merge(ctx context.Context) {
 			apart = time.Now()
 		case time.Since(apart) > mergeLate:
 			apart = time.Now()
-			g.engine.log.Warn(fmt.Sprintf("Server %s keeps streams with other servers than this one. Clients may get two answers until both are joined, which has to wait: %v", other.Name, cmp.Or(err, errOthers)))
+			mg.g.member.Log.Warn(fmt.Sprintf("Server %s keeps streams with other servers than this one. Clients may get two answers until both are joined, which has to wait: %v", other.Name, cmp.Or(err, errOthers)))
 		}
 	}
 }
 
 // joining is the group that this one is joining, 0 for none.
-func (g *Group) joining() journal.ID {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return g.state.Joins
+func (mg *merger) joining() journal.ID {
+	mg.g.mu.Lock()
+	defer mg.g.mu.Unlock()
+	return mg.g.state.Joins
 }
 
 // joinOther takes all the steps to join another group, if there is one.
-func (g *Group) joinOther(ctx context.Context) error {
-	into := g.joining()
+func (mg *merger) joinOther(ctx context.Context) error {
+	g := mg.g
+	into := mg.joining()
 	if into == 0 {
-		if into = g.smallerGroup(); into == 0 {
+		if into = mg.smallerGroup(); into == 0 {
 			return nil
 		}
 		if !g.Upgraded() {
 			return errOlder
 		}
-		if err := g.importInto(ctx, into, &Import{Group: g.id}); err != nil {
+		if err := mg.importInto(ctx, into, &Import{Group: g.id}); err != nil {
 			return err
 		}
-		g.engine.log.Info("Joined the streams of this server with those of other servers: all of them now know all streams")
+		g.member.Log.Info("Joined the streams of this server with those of other servers: all of them now know all streams")
 		if err := g.Propose(ctx, &Command{Join: into}); err != nil {
 			return err
 		}
 	}
-	for _, part := range g.export() {
-		if err := g.importInto(ctx, into, part); err != nil {
+	for _, part := range mg.export() {
+		if err := mg.importInto(ctx, into, part); err != nil {
 			return err
 		}
 	}
@@ -102,9 +122,9 @@ func (g *Group) joinOther(ctx context.Context) error {
 }
 
 // smallerGroup is the smallest group that another server belongs to, if its number is smaller than this one's.
-func (g *Group) smallerGroup() (group journal.ID) {
-	for _, p := range g.engine.present() {
-		if p.Meta != 0 && p.Meta < cmp.Or(group, g.id) {
+func (mg *merger) smallerGroup() (group journal.ID) {
+	for _, p := range mg.g.member.present() {
+		if p.Meta != 0 && p.Meta < cmp.Or(group, mg.g.id) {
 			group = p.Meta
 		}
 	}
@@ -118,7 +138,7 @@ const mergeWait = 5 * time.Second
 // streams then wait: both groups would answer, and create the same stream twice. They do not wait for a group without a
 // majority.
 func (g *Group) isMerging() bool {
-	stranger := g.foreignPeer()
+	stranger := g.merger.foreignPeer()
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	switch {
@@ -132,24 +152,25 @@ func (g *Group) isMerging() bool {
 }
 
 // foreignPeer is a server of another group, nil if there is none.
-func (g *Group) foreignPeer() *Peer {
-	for _, p := range g.engine.o.Members.Peers() {
-		if p.Meta != 0 && p.Meta != g.id && !g.hasAbsorbed(p.Meta) {
+func (mg *merger) foreignPeer() *Peer {
+	for _, p := range mg.g.net.Peers() {
+		if p.Meta != 0 && p.Meta != mg.g.id && !mg.g.hasAbsorbed(p.Meta) {
 			return &p
 		}
 	}
 	return nil
 }
 
-// extendMergeWait records that the other group is about to merge with this one.
-func (g *Group) extendMergeWait() {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.mergeSeen = time.Now()
+// extendWait records that the other group is about to merge with this one.
+func (mg *merger) extendWait() {
+	mg.g.mu.Lock()
+	defer mg.g.mu.Unlock()
+	mg.g.mergeSeen = time.Now()
 }
 
 // export is the roster in parts. Streams that are being served come first, so that they will also be served there.
-func (g *Group) export() (parts []*Import) {
+func (mg *merger) export() (parts []*Import) {
+	g := mg.g
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	st := &g.state
@@ -157,7 +178,7 @@ func (g *Group) export() (parts []*Import) {
 	for _, e := range slices.SortedFunc(maps.Values(st.Streams), func(a, b *Assignment) int {
 		return cmp.Or(whether(a.Aside != "")-whether(b.Aside != ""), cmp.Compare(a.ID, b.ID))
 	}) {
-		size := len(marshal(e))
+		size := len(jsapi.Encode(e))
 		if bytes += size; bytes > importBytesMax && len(part.Streams) > 0 {
 			parts = append(parts, part)
 			part, bytes = &Import{Group: g.id}, size
@@ -177,9 +198,9 @@ var (
 
 // importInto makes another group take over streams, and returns when it has. Since frames may get lost, it repeats its
 // request.
-func (g *Group) importInto(ctx context.Context, into journal.ID, what *Import) (err error) {
-	for wait := answerFirst; wait <= answerLast && g.leads.Load() && ctx.Err() == nil; wait *= 2 {
-		if err = g.requestImport(ctx, wait, &importRequest{into, what}); !errors.Is(err, errSilent) {
+func (mg *merger) importInto(ctx context.Context, into journal.ID, what *Import) (err error) {
+	for wait := answerFirst; wait <= answerLast && mg.g.IsLeader() && ctx.Err() == nil; wait *= 2 {
+		if err = mg.requestImport(ctx, wait, &importRequest{into, what}); !errors.Is(err, errSilent) {
 			return err
 		}
 	}
@@ -187,10 +208,10 @@ func (g *Group) importInto(ctx context.Context, into journal.ID, what *Import) (
 }
 
 // requestImport makes one attempt with one server of the other group. If that group has joined another one, any server may know.
-func (g *Group) requestImport(ctx context.Context, wait time.Duration, b *importRequest) error {
+func (mg *merger) requestImport(ctx context.Context, wait time.Duration, b *importRequest) error {
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
-	others := slices.DeleteFunc(g.engine.present(), func(p Peer) bool { return p.Meta == 0 || p.Meta == g.id })
+	others := slices.DeleteFunc(mg.g.member.present(), func(p Peer) bool { return p.Meta == 0 || p.Meta == mg.g.id })
 	if theirs := slices.DeleteFunc(slices.Clone(others), func(p Peer) bool { return p.Meta != b.Into }); len(theirs) > 0 {
 		others = theirs
 	}
@@ -198,29 +219,29 @@ func (g *Group) requestImport(ctx context.Context, wait time.Duration, b *import
 		return errElsewhere
 	}
 	err := errSilent
-	g.engine.ask(ctx, []consensus.Node{others[rand.IntN(len(others))].Node}, question{Bring: b}, func(f *finding) bool {
-		if err = nil; !f.Brought {
+	Ask(ctx, mg.g.net, []consensus.Node{others[rand.IntN(len(others))].Node}, importCall{*b}, func(_ consensus.Node, f *importResponse) bool {
+		if err = nil; !f.Imported {
 			err = errors.New(cmp.Or(f.Refused, "they have an older version"))
 		}
 		return true
 	})
 	if err == nil {
-		g.extendMergeWait()
+		mg.extendWait()
 	}
 	return err
 }
 
 // receiveImport makes this server's group take over the streams of another group that wants to join it. It returns "", or the
 // reason why that failed.
-func (e *Engine) receiveImport(b *importRequest) string {
-	g := e.group()
+func (m *Member) receiveImport(b *importRequest) string {
+	g := m.group()
 	if g == nil || !b.What.Valid() || g.id != b.Into && !g.hasAbsorbed(b.Into) {
 		return "they belong to another group"
 	}
 	if !g.Upgraded() {
 		return errOlder.Error()
 	}
-	if err := g.Propose(e.tasks.Context(), &Command{Import: b.What}); err != nil {
+	if err := g.Propose(m.Tasks.Context(), &Command{Import: b.What}); err != nil {
 		return err.Error()
 	}
 	return ""
@@ -244,20 +265,19 @@ func (g *Group) switchGroup(in *invitation) {
 	if !g.leaving.CompareAndSwap(false, true) {
 		return
 	}
-	e := g.engine
-	e.tasks.Go("follow", func(context.Context) {
+	m := g.member
+	m.Tasks.Go("follow", func(context.Context) {
 		defer g.leaving.Store(false)
-		s := e.cluster
-		s.joining.Lock()
-		defer s.joining.Unlock()
-		e.changing.Lock() // no decision of the old group is carried out any more
-		defer e.changing.Unlock()
-		if e.group() != g {
+		m.joining.Lock()
+		defer m.joining.Unlock()
+		m.Host.Lock() // no decision of the old group is carried out any more
+		defer m.Host.Unlock()
+		if m.group() != g {
 			return
 		}
-		err := e.joinGroup(&identity{Node: s.self, Meta: in.Group, InitialVoters: in.InitialVoters, Left: append(slices.Clone(g.left), g.id)})
+		err := m.joinGroup(&identity{Node: g.net.Self, Meta: in.Group, InitialVoters: in.InitialVoters, Left: append(slices.Clone(g.left), g.id)})
 		if err != nil && !errors.Is(err, journal.ErrClosed) {
-			e.log.Error(fmt.Sprintf("This server cannot join its streams with those of others yet: %v", err))
+			m.Log.Error(fmt.Sprintf("This server cannot join its streams with those of others yet: %v", err))
 		}
 	})
 }

@@ -27,7 +27,13 @@ const (
 
 // Group is this server's part in the meta group, which keeps the roster. Each member of the group is a server.
 type Group struct {
-	engine        *Engine
+	Placer Placer
+	Losses Losses
+	merger merger
+	voters voters
+
+	member        *Member
+	net           *Network
 	tasks         *task.Group // of this group
 	id            journal.ID
 	initialVoters []consensus.Node
@@ -36,10 +42,8 @@ type Group struct {
 	log           *consensus.Log
 	leads         atomic.Bool
 	ledSince      atomic.Int64 // Unix time in ns
-	arrived       arrivedCalls // calls about the list of streams
 	version       atomic.Int64 // the roster's level, for goroutines that must not wait for mu
 	caughtUp      atomic.Bool  // see learned
-	advisedTerm   uint64       // the last term that streamLeader has announced
 
 	saving   sync.Mutex // held while the file is written
 	replaced bool       // guarded by saving: the server belongs to another group
@@ -54,9 +58,7 @@ type Group struct {
 	dirty        map[journal.ID]bool // streams that reconcile has to check
 
 	failed    error
-	mergeSeen time.Time                    // see meets
-	lastSeen  map[consensus.Node]time.Time // when other servers were last seen; for tend
-	warned    map[consensus.Node]time.Time // see accepts; guarded by mu
+	mergeSeen time.Time // see meets
 
 	wake chan struct{} // has one place: touched has something
 }
@@ -72,15 +74,18 @@ type savedState struct {
 }
 
 // openGroup makes this server take part in the meta group. Decisions from the time when it was away arrive later.
-func openGroup(e *Engine, id *identity) (*Group, error) {
+func openGroup(m *Member, id *identity) (*Group, error) {
 	g := &Group{
-		engine: e, tasks: e.tasks.Child("meta"), id: id.Meta, initialVoters: id.InitialVoters, left: id.Left, members: consensus.Members{Voters: id.InitialVoters}, state: NewState(),
-		waiting: map[uint64]chan error{}, dirty: map[journal.ID]bool{}, wake: make(chan struct{}, 1), lastSeen: map[consensus.Node]time.Time{}, warned: map[consensus.Node]time.Time{},
+		member: m, net: m.net, tasks: m.Tasks.Child("meta"), id: id.Meta, initialVoters: id.InitialVoters, left: id.Left, members: consensus.Members{Voters: id.InitialVoters}, state: NewState(),
+		waiting: map[uint64]chan error{}, dirty: map[journal.ID]bool{}, wake: make(chan struct{}, 1),
 	}
+	g.Placer.g, g.merger.g = g, g
+	g.Losses = Losses{g: g, warned: map[consensus.Node]time.Time{}}
+	g.voters = voters{g: g, lastSeen: map[consensus.Node]time.Time{}}
 	if err := g.load(); err != nil {
 		return nil, err
 	}
-	g.reconciledTo = e.catalog.LastMetaIndex(g.Wrote)
+	g.reconciledTo = m.Catalog.LastMetaIndex(g.Wrote)
 	return g, g.join()
 }
 
@@ -95,18 +100,34 @@ func (g *Group) end() {
 	g.Failed(ErrMerging)
 }
 
-func (g *Group) path() string { return filepath.Join(g.engine.o.Dir, metaFile) }
+// Log is the group's Raft log.
+func (g *Group) Log() *consensus.Log { return g.log }
+
+// IsLeader reports whether this server is the meta leader, and has applied all earlier commands.
+func (g *Group) IsLeader() bool { return g.leads.Load() }
+
+// LedSince is when this server last became or ceased to be the meta leader, as a Unix time in ns.
+func (g *Group) LedSince() int64 { return g.ledSince.Load() }
+
+// HasRemovals reports whether any server was removed, so that streams may need a rescue.
+func (g *Group) HasRemovals() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return len(g.state.Removed) > 0 && g.state.Version >= Version
+}
+
+func (g *Group) path() string { return filepath.Join(g.member.Dir, metaFile) }
 
 // load reads the file. It may still be that of a group that the server has left.
 func (g *Group) load() error {
 	saved := new(savedState)
-	err := readSealed(g.engine.o.FS, g.path(), metaMagic, saved)
+	err := readSealed(g.member.FS, g.path(), metaMagic, saved)
 	if errors.Is(err, fs.ErrNotExist) || err == nil && slices.Contains(g.left, saved.Group) {
 		return nil
 	}
-	fresh := NewState()
+	var fresh State
 	if err == nil {
-		err = json.Unmarshal(saved.State, &fresh)
+		fresh, err = DecodeState(saved.State)
 	}
 	if err == nil && (saved.Group != g.id || saved.Members == nil) {
 		err = fmt.Errorf("%s belongs to another cluster", g.path())
@@ -137,7 +158,7 @@ func (g *Group) Save() error {
 	g.changed = false
 	g.mu.Unlock()
 	if err == nil {
-		err = writeSealed(g.engine.o.FS, g.path(), metaMagic, saved)
+		err = writeSealed(g.member.FS, g.path(), metaMagic, saved)
 	}
 	if err != nil {
 		g.mu.Lock()
@@ -151,8 +172,8 @@ func (g *Group) Save() error {
 
 // Behind implements consensus.Source.
 func (g *Group) Behind(l *consensus.Log, to consensus.Node) {
-	g.engine.tasks.Go("copy of the roster", func(ctx context.Context) {
-		upTo := g.engine.sendSnapshot(ctx, l, to, "the list of servers and streams", func(w io.Writer) (uint64, error) {
+	g.member.Tasks.Go("copy of the roster", func(ctx context.Context) {
+		upTo := g.net.sendSnapshot(ctx, l, to, "the list of servers and streams", func(w io.Writer) (uint64, error) {
 			g.mu.Lock()
 			saved, err := g.snapshot()
 			g.mu.Unlock()
@@ -172,11 +193,12 @@ func (g *Group) Behind(l *consensus.Log, to consensus.Node) {
 
 // receiveSnapshot makes this server continue from the roster of another one.
 func (g *Group) receiveSnapshot(ctx context.Context, text []byte) error {
-	saved, fresh := new(savedState), NewState()
+	saved := new(savedState)
 	if err := json.Unmarshal(text, saved); err != nil || saved.Group != g.id || saved.Members == nil {
 		return errSection
 	}
-	if err := json.Unmarshal(saved.State, &fresh); err != nil {
+	fresh, err := DecodeState(saved.State)
+	if err != nil {
 		return errSection
 	}
 	g.saving.Lock()
@@ -187,7 +209,7 @@ func (g *Group) receiveSnapshot(ctx context.Context, text []byte) error {
 	if needed, err := g.log.Suspend(ctx, saved.At); !needed {
 		return err
 	}
-	err := writeSealed(g.engine.o.FS, g.path(), metaMagic, saved)
+	err = writeSealed(g.member.FS, g.path(), metaMagic, saved)
 	if err == nil {
 		g.mu.Lock()
 		g.restore(saved, fresh)
@@ -199,8 +221,7 @@ func (g *Group) receiveSnapshot(ctx context.Context, text []byte) error {
 // restore continues from a saved roster. All its streams may differ from those of this server.
 func (g *Group) restore(saved *savedState, st State) {
 	g.at, g.members, g.changed = saved.At, *saved.Members, false
-	for id, a := range st.Streams {
-		st.index(a)
+	for id := range st.Streams {
 		g.dirty[id] = true
 	}
 	g.state = st
@@ -210,7 +231,7 @@ func (g *Group) restore(saved *savedState, st State) {
 
 // join takes part in the log, from the position that was applied.
 func (g *Group) join() error {
-	log, err := g.engine.cluster.groups.Open(g.id, consensus.Saved{Self: g.engine.cluster.self, Members: g.members, Applied: g.at}, g)
+	log, err := g.net.Groups.Open(g.id, consensus.Saved{Self: g.net.Self, Members: g.members, Applied: g.at}, g)
 	if err != nil {
 		return fmt.Errorf("the list of servers and streams: %w", err)
 	}
@@ -303,7 +324,7 @@ func (g *Group) Failed(err error) {
 	if errors.Is(err, journal.ErrClosed) || errors.Is(err, ErrMerging) { // the server is shutting down, or continues in another group
 		return
 	}
-	g.engine.log.Error(fmt.Sprintf("This server no longer takes part in decisions about streams, until it is restarted: %v", err))
+	g.member.Log.Error(fmt.Sprintf("This server no longer takes part in decisions about streams, until it is restarted: %v", err))
 }
 
 // Time limits for an order.
@@ -363,12 +384,12 @@ func (g *Group) Propose(ctx context.Context, cmd *Command) error {
 // send passes an order to the log, on this server or on the one that leads it. It returns false if there is no
 // leader, as far as this server knows.
 func (g *Group) send(body []byte) bool {
-	if g.leads.Load() {
+	if g.IsLeader() {
 		_, err := g.log.Propose(body, journal.Control)
 		return err == nil
 	}
 	to := g.log.Leader()
-	return to != 0 && to != g.engine.cluster.self && g.engine.o.Members.Send(to, append([]byte{frameCommand}, body...))
+	return to != 0 && to != g.net.Self && g.net.Send(to, append([]byte{frameCommand}, body...))
 }
 
 // receiveCommand handles an order that another server has given.
@@ -377,7 +398,7 @@ func (g *Group) receiveCommand(body []byte) error {
 	if err := json.Unmarshal(body, cmd); err != nil {
 		return fmt.Errorf("an order of another server: %w", err)
 	}
-	if g.leads.Load() && (cmd.Group == g.id || cmd.Group == 0) {
+	if g.IsLeader() && (cmd.Group == g.id || cmd.Group == 0) {
 		_, _ = g.log.Propose(body, journal.Control) // the other server will try again
 	}
 	return nil
@@ -405,9 +426,9 @@ func (g *Group) reconcile(ctx context.Context) {
 		g.dirty = map[journal.ID]bool{}
 		g.mu.Unlock()
 		for id := range touched {
-			if err := g.engine.reconcileStream(ctx, g, id); err != nil && ctx.Err() == nil && !errors.Is(err, journal.ErrClosed) {
+			if err := g.member.Host.Reconcile(ctx, g, id); err != nil && ctx.Err() == nil && !errors.Is(err, journal.ErrClosed) {
 				if !errors.Is(err, ErrMerging) && !errors.Is(err, ErrNoQuorum) { // otherwise, only the other servers do not know yet
-					g.engine.log.Error(err.Error())
+					g.member.Log.Error(err.Error())
 				}
 				g.mu.Lock()
 				g.dirty[id] = true

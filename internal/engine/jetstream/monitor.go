@@ -13,48 +13,37 @@ import (
 )
 
 // enabled are the accounts that may have streams, by name.
-func (e *Engine) enabled() (list []*tenant) {
+func (e *Env) enabled() (list []*Tenant) {
 	e.mu.RLock()
 	defer e.mu.RUnlock()
 	for _, t := range e.tenants {
-		if t.limits.Load() != nil {
+		if t.Limits() != nil {
 			list = append(list, t)
 		}
 	}
-	slices.SortFunc(list, func(a, b *tenant) int { return strings.Compare(a.account.Name, b.account.Name) })
+	slices.SortFunc(list, func(a, b *Tenant) int { return strings.Compare(a.Account.Name, b.Account.Name) })
 	return list
 }
 
-// Serves reports whether an account may have streams.
-func (e *Engine) Serves(account string) bool {
-	e.mu.RLock()
-	t := e.tenants[account]
-	e.mu.RUnlock()
-	return t != nil && t.limits.Load() != nil
-}
-
 // Has reports whether this server has a stream, or a replica of it.
-func (e *Engine) Has(account, stream string) bool {
-	e.mu.RLock()
-	t := e.tenants[account]
-	e.mu.RUnlock()
-	return t != nil && t.partition([]byte(stream)) != nil
+func (e *Engine) Has(account, stream string) bool { return e.Partition(account, stream) != nil }
+
+// Partition returns this server's replica of a stream, or nil.
+func (e *Engine) Partition(account, stream string) *Partition {
+	if t := e.env.Tenant(account); t != nil {
+		return t.Partition([]byte(stream))
+	}
+	return nil
 }
 
 // Last is the sequence of a stream's newest message, 0 if there has been none. Only a stream without other replicas
 // knows it without asking; for others, ok is false.
 func (e *Engine) Last(account, stream string) (seq uint64, ok bool) {
-	e.mu.RLock()
-	t := e.tenants[account]
-	e.mu.RUnlock()
-	if t == nil {
+	p := e.Partition(account, stream)
+	if p == nil || p.Replicated() || !p.IsLeader() || p.Fault() != nil {
 		return 0, false
 	}
-	p := t.partition([]byte(stream))
-	if p == nil || p.Replicated() || !p.leads.Load() || p.fault.Load() != nil {
-		return 0, false
-	}
-	return p.used.last.Load(), true
+	return p.Usage.Last.Load(), true
 }
 
 // Varz returns the part of /varz about streams.
@@ -66,11 +55,11 @@ func (e *Engine) Varz() sysapi.JetStreamVarz {
 
 // Leads counts the replicated streams that this server leads, and the streams whose only replica is here.
 func (e *Engine) Leads() (replicated, single int) {
-	for _, t := range e.enabled() {
-		for _, p := range t.list() {
-			if p.log.Load() == nil || len(p.assignment.Load().Replicas) == 1 {
+	for _, t := range e.env.enabled() {
+		for _, p := range t.Partitions() {
+			if p.Log() == nil || len(p.Assignment().Replicas) == 1 {
 				single++
-			} else if p.leads.Load() {
+			} else if p.IsLeader() {
 				replicated++
 			}
 		}
@@ -84,9 +73,9 @@ const syncDefault = 2 * time.Minute
 
 // Jsz returns the content of /jsz. It only asks the streams themselves for details.
 func (e *Engine) Jsz(q *sysapi.JszQuery, into *sysapi.Jsz) {
-	l, all := e.limits.Load(), e.enabled()
+	l, all := e.env.Quota.Limits(), e.env.enabled()
 	into.Config = sysapi.JetStreamConfig{
-		MaxMemory: max(0, l.MaxMemory), MaxStorage: max(0, e.maxStorage()), StoreDir: e.o.Dir, SyncInterval: cmp.Or(e.o.SyncInterval, syncDefault), SyncAlways: e.o.SyncInterval == 0,
+		MaxMemory: max(0, l.MaxMemory), MaxStorage: max(0, e.env.Quota.MaxStorage()), StoreDir: e.o.Dir, SyncInterval: cmp.Or(e.o.SyncInterval, syncDefault), SyncAlways: e.o.SyncInterval == 0,
 		Domain: e.o.Domain, CompressOK: true, Strict: e.o.Strict,
 	}
 	into.Limits = &sysapi.JetStreamLimits{
@@ -99,40 +88,41 @@ func (e *Engine) Jsz(q *sysapi.JszQuery, into *sysapi.Jsz) {
 		into.Storage += u.Storage
 		into.ReservedMemory += u.ReservedMemory
 		into.ReservedStorage += u.ReservedStorage
-		into.API.Total += t.api.total.Load()
-		into.API.Errors += t.api.errors.Load()
+		calls := e.api.Stats(t.Account.Name)
+		into.API.Total += calls.Total
+		into.API.Errors += calls.Errors
 		into.Streams += u.Streams
 		into.Consumers += u.Consumers
-		for _, p := range t.list() {
-			into.Messages += p.used.msgs.Load()
-			into.Bytes += p.used.bytes.Load()
-			if p.fault.Load() != nil {
+		for _, p := range t.Partitions() {
+			into.Messages += p.Usage.Msgs.Load()
+			into.Bytes += p.Usage.Bytes.Load()
+			if p.Fault() != nil {
 				into.Stopped++
 			}
-			if log := p.log.Load(); log != nil {
+			if log := p.Log(); log != nil {
 				into.HAAssets++
-				if !e.led(log, p.assignment.Load().Locations()) {
+				if !e.env.Net.led(log, p.Assignment().Locations()) {
 					into.Leaderless++
 				}
 			}
-			if q.Raft && p.leads.Load() {
+			if q.Raft && p.IsLeader() {
 				into.StreamsLeader++
-				into.ConsumersLeader += int(p.used.consumers.Load())
+				into.ConsumersLeader += int(p.Usage.Consumers.Load())
 			}
 		}
 	}
-	into.LeaderChanges = e.takenOver.Load()
-	if g := e.group(); g != nil {
+	into.LeaderChanges = e.env.TakenOver.Load()
+	if g := e.member.group(); g != nil {
 		into.Meta = g.Describe()
 		into.HAAssets++
 	}
 	if err := e.Refusing(); err != nil {
 		into.Refusing = err.Error()
 	}
-	into.DiskFree, into.DiskSize = e.disk()
+	into.DiskFree, into.DiskSize = e.env.Quota.Disk.Space()
 	left := cmp.Or(q.MaxStreams, math.MaxInt)
 	for _, t := range choose(all, q) {
-		a := t.detail(q, left)
+		a := e.accountDetail(t, q, left)
 		into.AccountDetails = append(into.AccountDetails, a)
 		left -= len(a.Streams)
 	}
@@ -140,8 +130,8 @@ func (e *Engine) Jsz(q *sysapi.JszQuery, into *sysapi.Jsz) {
 
 // choose returns the accounts whose details were requested. An account that does not exist changes nothing, as with
 // nats-server.
-func choose(all []*tenant, q *sysapi.JszQuery) []*tenant {
-	if i := slices.IndexFunc(all, func(t *tenant) bool { return t.account.Name == q.Account }); i >= 0 {
+func choose(all []*Tenant, q *sysapi.JszQuery) []*Tenant {
+	if i := slices.IndexFunc(all, func(t *Tenant) bool { return t.Account.Name == q.Account }); i >= 0 {
 		return all[i : i+1]
 	}
 	if !q.Accounts {
@@ -151,29 +141,29 @@ func choose(all []*tenant, q *sysapi.JszQuery) []*tenant {
 	return all[:min(q.Limit, len(all))]
 }
 
-// detail describes an account, and at most the given number of its streams.
-func (t *tenant) detail(q *sysapi.JszQuery, most int) *sysapi.JszAccount {
+// accountDetail describes an account, and at most the given number of its streams.
+func (e *Engine) accountDetail(t *Tenant, q *sysapi.JszQuery, most int) *sysapi.JszAccount {
 	u := t.usage()
-	a := &sysapi.JszAccount{Name: t.account.Name, ID: t.account.Name, JetStreamStats: sysapi.JetStreamStats{
+	a := &sysapi.JszAccount{Name: t.Account.Name, ID: t.Account.Name, JetStreamStats: sysapi.JetStreamStats{
 		Memory: u.Memory, Storage: u.Storage,
 		// Like nats-server, this shows the account's limits, and the largest number if there is no limit.
 		ReservedMemory: uint64(u.Limits.MaxMemory), ReservedStorage: uint64(u.Limits.MaxStorage),
-		API: jsapi.APIStats{Total: t.api.total.Load(), Errors: t.api.errors.Load()},
+		API: e.api.Stats(t.Account.Name),
 	}}
 	if !q.Streams {
 		return a
 	}
-	list := t.list()
-	slices.SortFunc(list, func(a, b *Partition) int { return strings.Compare(a.name, b.name) })
+	list := t.Partitions()
+	slices.SortFunc(list, func(a, b *Partition) int { return strings.Compare(a.Name, b.Name) })
 	for _, p := range list {
 		if len(a.Streams) >= most {
 			break
 		}
-		if q.Led && !p.leads.Load() {
+		if q.Led && !p.IsLeader() {
 			continue
 		}
 		d := part(p.Detail(), q)
-		d.Refused = p.out.refused.Load()
+		d.Refused = p.Refused()
 		if c := p.ClusterInfo(); c != nil { // it can change while the stream is idle
 			d.Cluster = c
 		}
@@ -195,13 +185,13 @@ func (p *Partition) Detail() *sysapi.JszStream {
 	}
 	answer := make(chan *sysapi.JszStream, 1)
 	p.enqueue(nil, op{passive: true, anywhere: true, run: func() { answer <- p.detail() }, refuse: func(err *jsapi.Error) {
-		answer <- &sysapi.JszStream{Name: p.name, Created: p.assignment.Load().Created, Config: p.assignment.Load().Config, Stopped: err.Error()}
+		answer <- &sysapi.JszStream{Name: p.Name, Created: p.Assignment().Created, Config: p.Assignment().Config, Stopped: err.Error()}
 	}})
 	select {
 	case d := <-answer:
 		return d
-	case <-p.engine.tasks.Context().Done():
-		return &sysapi.JszStream{Name: p.name, Stopped: errStopping.Error()}
+	case <-p.env.Tasks.Context().Done():
+		return &sysapi.JszStream{Name: p.Name, Stopped: errStopping.Error()}
 	}
 }
 
@@ -209,7 +199,7 @@ func (p *Partition) Detail() *sysapi.JszStream {
 func (p *Partition) detail() *sysapi.JszStream {
 	i := p.info(false)
 	d := &sysapi.JszStream{
-		Name: p.name, Created: i.Created, Cluster: &jsapi.ClusterInfo{Leader: p.engine.o.Server}, Config: p.assignment.Load().Config,
+		Name: p.Name, Created: i.Created, Cluster: &jsapi.ClusterInfo{Leader: p.env.Server}, Config: p.Assignment().Config,
 		State: i.State, Mirror: i.Mirror, Sources: i.Sources,
 	}
 	if p.leader == nil { // only the leader knows the state of the consumers
@@ -258,16 +248,14 @@ func (e *Engine) Health(account, stream, consumer string) *sysapi.HealthFault {
 	if account == "" {
 		return e.refusingFault()
 	}
-	e.mu.RLock()
-	t := e.tenants[account]
-	e.mu.RUnlock()
-	if t == nil || t.limits.Load() == nil {
+	t := e.env.Tenant(account)
+	if t == nil || t.Limits() == nil {
 		return &sysapi.HealthFault{Type: sysapi.HealthAccount, Account: account, Missing: true,
 			Error: fmt.Sprintf("JetStream account %q not found", account)}
 	}
-	list := t.list()
+	list := t.Partitions()
 	if stream != "" {
-		p := t.partition([]byte(stream))
+		p := t.Partition([]byte(stream))
 		if p == nil {
 			return &sysapi.HealthFault{Type: sysapi.HealthStream, Account: account, Stream: stream, Missing: true,
 				Error: fmt.Sprintf("JetStream stream %q not found on account %q", stream, account)}
@@ -275,16 +263,16 @@ func (e *Engine) Health(account, stream, consumer string) *sysapi.HealthFault {
 		list = []*Partition{p}
 	}
 	for _, p := range list {
-		if why := p.fault.Load(); why != nil {
-			return &sysapi.HealthFault{Type: sysapi.HealthStream, Account: account, Stream: p.name,
-				Error: fmt.Sprintf("JetStream stream %q of account %q is stopped: %s", p.name, account, why.Description)}
+		if why := p.Fault(); why != nil {
+			return &sysapi.HealthFault{Type: sysapi.HealthStream, Account: account, Stream: p.Name,
+				Error: fmt.Sprintf("JetStream stream %q of account %q is stopped: %s", p.Name, account, why.Description)}
 		}
 	}
 	if consumer != "" && !list[0].HasConsumer(consumer) {
 		return &sysapi.HealthFault{Type: sysapi.HealthConsumer, Account: account, Stream: stream, Consumer: consumer, Missing: true,
 			Error: fmt.Sprintf("JetStream consumer %q not found for stream %q on account %q", consumer, stream, account)}
 	}
-	if slices.ContainsFunc(list, func(p *Partition) bool { return p.replica.Durable() }) {
+	if slices.ContainsFunc(list, func(p *Partition) bool { return p.Durable() }) {
 		return e.refusingFault()
 	}
 	return nil

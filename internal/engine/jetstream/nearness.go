@@ -1,12 +1,14 @@
 package jetstream
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
 	"time"
 
 	"dunlin/internal/core/sublist"
+	"dunlin/internal/engine/consensus"
 	"dunlin/internal/proto/jsapi"
 )
 
@@ -43,23 +45,39 @@ func (c *creators) has(reply string) bool {
 	return slices.Contains(c.replies, reply)
 }
 
-// clusterOfClient is the cluster of the server to which the client is connected. The result is not used if the stream's
-// configuration names a cluster.
-func (r *request) clusterOfClient(config *jsapi.StreamConfig) string {
-	e := r.tenant.engine
-	own := e.identity().Cluster
-	_, server := r.who.(sublist.PeerSink)
-	if !server || config.Placement != nil && config.Placement.Cluster != "" || !slices.ContainsFunc(e.present(), func(p Peer) bool { return p.Cluster != own }) {
-		return own
+// creatorRequest asks whether the client with a reply subject is connected to a server, and so in its cluster.
+type creatorRequest struct {
+	Reply string `json:"creator"`
+}
+
+type creatorResponse struct {
+	Cluster string `json:"cluster,omitempty"`
+}
+
+func (a *API) answerCreator(_ consensus.Node, q *creatorRequest) (r creatorResponse) {
+	if q.Reply != "" && a.creators.has(q.Reply) {
+		r.Cluster = a.Env.Net.clusterName()
 	}
-	ctx, cancel := context.WithTimeout(e.tasks.Context(), nearMax)
+	return r
+}
+
+// clusterOfClient is the cluster of the server to which the client is connected; "" outside a cluster. The result is
+// not used if the stream's configuration names a cluster.
+func (r *request) clusterOfClient(config *jsapi.StreamConfig) string {
+	n := r.svc.Env.Net
+	if n == nil {
+		return ""
+	}
+	near := n.clusterName()
+	_, server := r.who.(sublist.PeerSink)
+	if !server || config.Placement != nil && config.Placement.Cluster != "" || !slices.ContainsFunc(n.Peers(), func(p Peer) bool { return p.Cluster != near }) {
+		return near
+	}
+	ctx, cancel := context.WithTimeout(n.Tasks.Context(), nearMax)
 	defer cancel()
-	near := own
-	e.askOthers(ctx, question{Creator: r.msg.Reply}, func(f *finding) bool {
-		if f.Cluster != "" {
-			near = f.Cluster
-		}
-		return f.Cluster != ""
+	Ask(ctx, n, n.Others(), creatorRequest{r.msg.Reply}, func(_ consensus.Node, a *creatorResponse) bool {
+		near = cmp.Or(a.Cluster, near)
+		return a.Cluster != ""
 	})
 	return near
 }

@@ -64,7 +64,7 @@ func (l *leader) awaitOrphans() {
 		l.orphans = orphans{}
 	}
 	for _, to := range l.orphanSubjects {
-		l.orphans[to] = l.p.tenant.account.Watch(to, func() {
+		l.orphans[to] = l.p.Tenant.Account.Watch(to, func() {
 			l.p.enqueue(nil, op{run: func() { l.notifyMissed(to) }, refuse: func(*jsapi.Error) {}})
 		})
 	}
@@ -81,7 +81,7 @@ func (l *leader) notifyOrphans() {
 }
 
 func (l *leader) notifyMissed(to string) {
-	if w := l.orphans[to]; w != nil && l.p.tenant.hasReceiver(to, "") {
+	if w := l.orphans[to]; w != nil && l.p.Tenant.hasReceiver(to, "") {
 		missed := consumer.Missed()
 		l.p.out.status([]byte(to), &missed)
 		w.Stop()

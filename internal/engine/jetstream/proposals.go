@@ -38,11 +38,11 @@ func (l *leader) tick(now int64) {
 // noSpace returns the reason why the server cannot store messages of the stream now, whether they are published or
 // copied from another stream; nil if it can.
 func (l *leader) noSpace() *jsapi.Error {
-	e := l.p.engine
-	if why := e.checkRoom(l.replica.Machine.Config().Storage); why != nil {
+	e := l.p.env
+	if why := e.Quota.CheckRoom(l.replica.Machine.Config().Storage, 0); why != nil {
 		return why
 	}
-	if l.replica.Durable() && (e.diskFull() || e.dirGone()) {
+	if l.replica.Durable() && !e.Quota.Disk.Accepts() {
 		return jsapi.ErrStorageResourcesExceeded
 	}
 	return nil
@@ -80,10 +80,10 @@ func (l *leader) proposeBatch(now int64, b *batch, number uint64) {
 	stream.SetTime(command, now)
 	at, err := l.replica.Log.Propose(command, journal.Publish)
 	if err != nil {
-		l.p.engine.reclaim() // the log may be full of commands that a checkpoint already covers
+		l.p.env.reclaim() // the log may be full of commands that a checkpoint already covers
 		l.p.loop.releaseBatch(b, number)
 		if !errors.Is(err, consensus.ErrNotLeader) { // otherwise the publisher tries again, with the next leader
-			l.p.out.refuseAll(b, l.p.engine.refusal(err))
+			l.p.out.refuseAll(b, l.p.env.storeError(err))
 		}
 		b.free()
 		return
@@ -202,6 +202,6 @@ func (l *leader) removeMsg(seq uint64, erase bool, done func(*jsapi.Error)) {
 		}
 	})
 	if err != nil {
-		done(l.p.engine.refusal(err))
+		done(l.p.env.storeError(err))
 	}
 }

@@ -1,8 +1,6 @@
 package jetstream
 
 import (
-	"cmp"
-
 	"dunlin/internal/core/stream"
 	"dunlin/internal/engine/journal"
 	"dunlin/internal/proto/jsapi"
@@ -10,8 +8,6 @@ import (
 
 // removeMsgs is about how many messages a command removes if there are many. That takes a few milliseconds.
 const removeMsgs = 1 << 14
-
-func (e *Engine) removeMsgs() uint64 { return cmp.Or(e.o.RemoveMsgs, removeMsgs) }
 
 // purgeRun is a purge that a client is waiting for. If it removes many messages, it takes several commands, and
 // publishers are served in between. If the server crashes or the leader changes, it ends early, and the client gets an
@@ -39,7 +35,7 @@ func (l *leader) purge(p *purgeRun) error {
 			if err == nil {
 				return
 			}
-			r.Err = l.p.engine.refusal(err)
+			r.Err = l.p.env.storeError(err)
 		}
 		p.then(r)
 	})
@@ -47,7 +43,7 @@ func (l *leader) purge(p *purgeRun) error {
 
 // purgeStep is the sequence before which the next command should stop. more is false if one command can do the rest.
 func (l *leader) purgeStep(p *purgeRun) (before uint64, more bool) {
-	st, filters, step := l.replica.Store, []string{p.Filter}, l.replica.Machine.PurgeStep(l.p.engine.removeMsgs())
+	st, filters, step := l.replica.Store, []string{p.Filter}, l.replica.Machine.PurgeStep(l.p.env.RemoveMsgs)
 	if all := p.Filter == "" || p.Filter == ">"; all && p.Keep == 0 && (p.Seq == 0 || p.Seq > st.Last()) {
 		return 0, false // it removes whole files
 	}
@@ -72,7 +68,7 @@ func (l *leader) purgeStep(p *purgeRun) (before uint64, more bool) {
 func (l *leader) configure(kind journal.Kind, wanted func() *Assignment, then func(stream.Result)) error {
 	a := wanted()
 	now, config := l.p.now(), *a.Config
-	more := l.replica.Machine.SettingsStep(&config, now, l.p.engine.removeMsgs())
+	more := l.replica.Machine.SettingsStep(&config, now, l.p.env.RemoveMsgs)
 	command, err := stream.RevisedSettings(now, &config, a.SettingsRevision())
 	if err != nil {
 		return err
@@ -83,7 +79,7 @@ func (l *leader) configure(kind journal.Kind, wanted func() *Assignment, then fu
 			if err == nil {
 				return
 			}
-			r.Err = l.p.engine.refusal(err)
+			r.Err = l.p.env.storeError(err)
 		}
 		then(r)
 	})

@@ -22,8 +22,8 @@ const (
 // number of the replica, little endian.
 func (sn *snapshots) repair(ctx context.Context) {
 	p := sn.p
-	e := p.engine
-	e.log.Info(fmt.Sprintf("Stream %q of account %q is damaged here; asking the other servers for a copy", p.name, p.tenant.account.Name))
+	e := p.env
+	e.Log.Info(fmt.Sprintf("Stream %q of account %q is damaged here; asking the other servers for a copy", p.Name, p.Tenant.Account.Name))
 	for wait := repairRetryMin; ; wait = min(2*wait, repairRetryMax) {
 		offline := false
 		err := p.inLoop(func() error {
@@ -33,16 +33,16 @@ func (sn *snapshots) repair(ctx context.Context) {
 			}
 			return nil
 		})
-		a := p.assignment.Load()
-		mine := a.ReplicaOn(e.cluster.self)
+		a := p.Assignment()
+		mine := a.ReplicaOn(e.Net.Self)
 		if err != nil || !offline || mine == nil {
 			return
 		}
-		frame := binary.LittleEndian.AppendUint64([]byte{frameRepair}, uint64(p.id))
+		frame := binary.LittleEndian.AppendUint64([]byte{frameRepair}, uint64(p.ID))
 		frame = binary.LittleEndian.AppendUint64(frame, uint64(mine.Number))
 		for _, other := range a.Replicas {
-			if other.Server != e.cluster.self {
-				e.o.Members.Send(other.Server, frame)
+			if other.Server != e.Net.Self {
+				e.Net.Send(other.Server, frame)
 			}
 		}
 		select {
@@ -68,20 +68,18 @@ func (sn *snapshots) handleDamage(now int64) {
 	}
 	sn.handOverAt = now + int64(repairRetryMax)
 	if l, ok := p.replica.Log.(*consensus.Log); ok {
-		p.engine.tasks.Go("hand over", func(context.Context) { l.HandOver() })
+		p.env.Tasks.Go("hand over", func(context.Context) { l.HandOver() })
 	}
 }
 
 // repairOther sends a copy to a damaged replica, if this server leads the stream.
-func (e *Engine) repairOther(body []byte) error {
+func (e *Env) repairOther(body []byte) error {
 	if len(body) != 16 {
 		return errSection
 	}
-	e.mu.RLock()
-	p := e.byID[journal.ID(binary.LittleEndian.Uint64(body))]
-	e.mu.RUnlock()
+	p := e.Partition(journal.ID(binary.LittleEndian.Uint64(body)))
 	to := consensus.Node(binary.LittleEndian.Uint64(body[8:]))
-	if p == nil || !p.leads.Load() {
+	if p == nil || !p.IsLeader() {
 		return nil
 	}
 	p.Do(func() {

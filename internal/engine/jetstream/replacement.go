@@ -32,32 +32,34 @@ func (g *Group) CaughtUp(ctx context.Context) bool {
 }
 
 // isNamesake reports whether another member has the name and the cluster of this server.
-func (g *Group) isNamesake(s *Server) bool {
-	e := g.engine
-	return s.Node != e.cluster.self && s.Name == e.o.Server && s.Cluster == e.clusterName()
+func (ls *Losses) isNamesake(s *Server) bool {
+	m := ls.g.member
+	return s.Node != m.net.Self && s.Name == m.net.Name && s.Cluster == m.net.clusterName()
 }
 
 // removedNamesakes returns the removed members that had the name of this server.
-func (g *Group) removedNamesakes() (nodes []consensus.Node) {
-	g.mu.Lock()
-	former := g.state.Former // only appended to
-	g.mu.Unlock()
+func (ls *Losses) removedNamesakes() (nodes []consensus.Node) {
+	ls.g.mu.Lock()
+	former := ls.g.state.Former // only appended to
+	ls.g.mu.Unlock()
 	for _, s := range former {
-		if g.isNamesake(s) {
+		if ls.isNamesake(s) {
 			nodes = append(nodes, s.Node)
 		}
 	}
 	return nodes
 }
 
-// missingReplicas explains which replicas this server should have and lacks, and what to do; "" if there are none.
-func (g *Group) missingReplicas() string {
-	e, streams, members := g.engine, g.Streams(), g.log.Status().Members
+// MissingReplicas explains which replicas this server should have and lacks, and what to do; "" if there are none.
+// unopened reports whether the server should serve a stream, but has not opened it.
+func (ls *Losses) MissingReplicas(unopened func(*Assignment) bool) string {
+	g := ls.g
+	m, streams, members := g.member, g.Streams(), g.log.Status().Members
 	votes := func(node consensus.Node) bool {
 		return slices.Contains(members.Voters, node) || slices.Contains(members.Outgoing, node)
 	}
 	for _, old := range g.Servers() {
-		if !g.isNamesake(old) || e.up(old.Node) {
+		if !ls.isNamesake(old) || m.net.up(old.Node) {
 			continue
 		}
 		what := "its vote in the meta group"
@@ -69,8 +71,8 @@ func (g *Group) missingReplicas() string {
 		return fmt.Sprintf("this server has a different store_dir from the earlier server %q, and lacks %s. Stop no other server. "+
 			"Restore the old store_dir, or if it is lost, run: nats server cluster peer-remove %s", old.Name, what, peerID(old.Node))
 	}
-	replaced := g.removedNamesakes()
-	if names := namesOf(streams, func(s *Assignment) bool { return g.awaitsReplacement(s, replaced) }); names != "" {
+	replaced := ls.removedNamesakes()
+	if names := namesOf(streams, func(s *Assignment) bool { return ls.awaitsReplacement(s, replaced) }); names != "" {
 		return fmt.Sprintf("a removed server's replicas of %s have not been replaced yet. Stop no other server. "+
 			"If this persists, check their placement and leader with nats stream info", names)
 	}
@@ -78,7 +80,7 @@ func (g *Group) missingReplicas() string {
 		return "a removed server with this name still has a vote in the meta group. Stop no other server until it has been replaced"
 	}
 	for _, s := range streams {
-		if s.InitialVoters != nil && s.Aside == "" && s.ReplicaOn(e.cluster.self) != nil && e.Serves(s.Account) && e.partition(s.ID) == nil {
+		if s.InitialVoters != nil && s.Aside == "" && s.ReplicaOn(m.net.Self) != nil && unopened(s) {
 			return fmt.Sprintf("JetStream stream '%s > %s' is not current", s.Account, s.Config.Name)
 		}
 	}
@@ -88,7 +90,7 @@ func (g *Group) missingReplicas() string {
 // awaitsReplacement reports whether a stream still counts on a removed server, and that concerns this one: the removed
 // server had its name, or this one is taking over the replica. A stream without any other replica is lost, so waiting
 // would not help.
-func (g *Group) awaitsReplacement(s *Assignment, namesakes []consensus.Node) bool {
+func (ls *Losses) awaitsReplacement(s *Assignment, namesakes []consensus.Node) bool {
 	if s.InitialVoters == nil || s.Aside != "" {
 		return false
 	}
@@ -96,12 +98,12 @@ func (g *Group) awaitsReplacement(s *Assignment, namesakes []consensus.Node) boo
 	if s.Move != nil {
 		had = s.Move.From
 	}
-	self := g.engine.cluster.self
+	self := ls.g.net.Self
 	takesOver := s.ReplicaOn(self) != nil && !slices.ContainsFunc(had, func(c ReplicaRef) bool { return c.Server == self })
 	waits := slices.ContainsFunc(had, func(c ReplicaRef) bool {
-		return slices.Contains(namesakes, c.Server) || takesOver && g.IsRemoved(c.Server)
+		return slices.Contains(namesakes, c.Server) || takesOver && ls.g.IsRemoved(c.Server)
 	})
-	return waits && slices.ContainsFunc(had, func(c ReplicaRef) bool { return !g.IsGone(c.Server) })
+	return waits && slices.ContainsFunc(had, func(c ReplicaRef) bool { return !ls.isGone(c.Server) })
 }
 
 // namesOf lists some of the streams that match; "" if none does.

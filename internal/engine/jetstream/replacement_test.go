@@ -116,7 +116,7 @@ func TestHealthAfterARestartDuringAReplacement(t *testing.T) {
 		f := &flock{t: t, servers: map[consensus.Node]*world{}, finds: true}
 		defer f.killAll()
 		f.options = func(o *jetstream.Options) {
-			if o.Members.Self < 10 {
+			if o.Members.Node < 10 {
 				o.Members.Tags = []string{"ssd"}
 			}
 		}

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"path/filepath"
 	"slices"
 
 	"dunlin/internal/engine/consensus"
@@ -23,37 +24,36 @@ import (
 
 // rescueMeta is called on servers without a leader. Each of them answers. If there is a leader, it answers that there
 // is nothing to rescue.
-func (r *request) rescueMeta(g *Group) {
+func (r clusterRequest) rescueMeta() {
 	var q jsapi.RescueRequest
 	if json.Unmarshal(r.msg.Payload, &q) != nil || q.QuorumNeeded <= 0 {
-		r.answerRescue(g, jsapi.ErrBadRequest, 0, 0)
+		r.answerRescue(jsapi.ErrBadRequest, 0, 0)
 		return
 	}
-	if g.engine.led(g.log, nil) {
-		r.answerRescue(g, jsapi.ErrClusterRescue.With("raft: leader is known"), 0, 0)
+	if r.svc.Env.Net.led(r.g.Log(), nil) {
+		r.answerRescue(jsapi.ErrClusterRescue.With("raft: leader is known"), 0, 0)
 		return
 	}
 	r.later(func(ctx context.Context) {
 		ctx, cancel := context.WithTimeout(ctx, leaderWait)
 		defer cancel()
-		before, err := g.Rescue(ctx, q.QuorumNeeded)
+		before, err := r.g.Rescue(ctx, q.QuorumNeeded)
 		if err != nil {
-			r.answerRescue(g, jsapi.ErrClusterRescue.With(err), 0, 0)
+			r.answerRescue(jsapi.ErrClusterRescue.With(err), 0, 0)
 			return
 		}
-		e := g.engine
-		r.tenant.client.Publish(jsapi.SubjectMetaRescue, "", nil, marshal(&jsapi.MetaRescue{
-			Event: newEvent(jsapi.TypeMetaRescue), Server: e.o.Server, ServerID: peerID(e.cluster.self), PrevQuorum: before, NewQuorum: q.QuorumNeeded, Cluster: e.clusterName(), Domain: e.o.Domain,
+		r.svc.Client.Publish(jsapi.SubjectMetaRescue, "", nil, jsapi.Encode(&jsapi.MetaRescue{
+			Event: newEvent(jsapi.TypeMetaRescue), Server: r.svc.Env.Server, ServerID: peerID(r.svc.Env.Net.Self), PrevQuorum: before, NewQuorum: q.QuorumNeeded, Cluster: r.svc.Env.Net.clusterName(), Domain: r.svc.Env.Domain,
 		}))
-		r.answerRescue(g, nil, before, q.QuorumNeeded)
+		r.answerRescue(nil, before, q.QuorumNeeded)
 	})
 }
 
-func (r *request) answerRescue(g *Group, why *jsapi.Error, before, now int) {
+func (r clusterRequest) answerRescue(why *jsapi.Error, before, now int) {
 	if why != nil {
-		r.tenant.api.errors.Add(1)
+		r.svc.counts.errors.Add(1)
 	}
-	r.answer(&jsapi.RescueResponse{Response: r.head(why), Server: g.engine.o.Server, ServerID: peerID(g.engine.cluster.self), PrevQuorum: before, NewQuorum: now})
+	r.answer(&jsapi.RescueResponse{Response: r.head(why), Server: r.svc.Env.Server, ServerID: peerID(r.svc.Env.Net.Self), PrevQuorum: before, NewQuorum: now})
 }
 
 var (
@@ -65,37 +65,37 @@ var (
 // Rescue makes the remaining servers continue, if there are as many as the operator says. It returns how many were
 // needed before.
 func (g *Group) Rescue(ctx context.Context, quorum int) (needed int, err error) {
-	e, voters := g.engine, g.log.Status().Members.Voters
+	m, voters := g.member, g.log.Status().Members.Voters
 	needed = len(voters)/2 + 1
-	here := slices.DeleteFunc(e.present(), func(p Peer) bool { return p.Meta != g.id })
+	here := slices.DeleteFunc(m.present(), func(p Peer) bool { return p.Meta != g.id })
 	var others []consensus.Node
 	for _, p := range here {
 		if p.Version < Version {
 			return 0, fmt.Errorf("server %s has an older version; upgrade it first", p.Name)
 		}
-		if p.Node != e.cluster.self {
+		if p.Node != m.net.Self {
 			others = append(others, p.Node)
 		}
 	}
 	switch {
 	case quorum > needed:
 		return 0, errQuorum
-	case g.smallerGroup() != 0:
+	case g.merger.smallerGroup() != 0:
 		return needed, nil // another server was faster, and will invite this one
 	}
-	first, mine := e.cluster.self, g.log.Last()
-	seen := map[consensus.Node]bool{e.cluster.self: true}
+	first, mine := m.net.Self, g.log.Last()
+	seen := map[consensus.Node]bool{m.net.Self: true}
 	answers := 1
-	e.ask(ctx, others, question{Rescue: g.id}, func(f *finding) bool {
-		if f.Knows == nil {
+	Ask(ctx, g.net, others, rescueRequest{Group: g.id}, func(from consensus.Node, f *rescueResponse) bool {
+		if f.Last == nil {
 			return false // it has just joined another group
 		}
 		answers++
-		for _, n := range append(f.Sees, f.From) {
+		for _, n := range append(f.Sees, from) {
 			seen[n] = true
 		}
-		if c := cmp.Or(cmp.Compare(f.Knows.Term, mine.Term), cmp.Compare(f.Knows.Index, mine.Index), cmp.Compare(first, f.From)); c > 0 {
-			first, mine = f.From, *f.Knows
+		if c := cmp.Or(cmp.Compare(f.Last.Term, mine.Term), cmp.Compare(f.Last.Index, mine.Index), cmp.Compare(first, from)); c > 0 {
+			first, mine = from, *f.Last
 		}
 		return false
 	})
@@ -108,9 +108,9 @@ func (g *Group) Rescue(ctx context.Context, quorum int) (needed int, err error) 
 		return 0, errEnough
 	case answers < quorum:
 		return 0, fmt.Errorf("%d servers were to go on, and %d can be reached", quorum, answers)
-	case first != e.cluster.self:
-		err = fmt.Errorf("server %s, which knows most, does not answer; try again", e.serverName(first))
-		e.ask(ctx, []consensus.Node{first}, question{Rescue: g.id, Begin: true}, func(f *finding) bool {
+	case first != m.net.Self:
+		err = fmt.Errorf("server %s, which knows most, does not answer; try again", m.net.serverName(first))
+		Ask(ctx, g.net, []consensus.Node{first}, rescueRequest{g.id, true}, func(_ consensus.Node, f *rescueResponse) bool {
 			if err = nil; f.Refused != "" {
 				err = errors.New(f.Refused)
 			}
@@ -121,35 +121,41 @@ func (g *Group) Rescue(ctx context.Context, quorum int) (needed int, err error) 
 	return needed, g.startRescueGroup()
 }
 
-// answerRescue answers a server that is about to rescue a group: how far this server's log goes, and which others it can
-// reach.
-func (e *Engine) answerRescue(q *question, f *finding) {
-	g := e.group()
-	if g == nil || g.id != q.Rescue {
-		return // it has joined another group
-	}
-	if q.Begin {
+// rescueRequest asks a server how far its log of a group goes.
+type rescueRequest struct {
+	Group journal.ID `json:"rescue"`
+	Begin bool       `json:"begin,omitempty"` // start the new group instead, because this server's log is the longest
+}
+
+type rescueResponse struct {
+	Last    *journal.Position `json:"knows,omitempty"`   // the end of the log; nil if the server belongs to another group
+	Sees    []consensus.Node  `json:"sees,omitempty"`    // the servers that it can reach
+	Refused string            `json:"refused,omitempty"` // why it has not started the new group
+}
+
+// answerRescue answers a server that is about to rescue a group.
+func (m *Member) answerRescue(_ consensus.Node, q *rescueRequest) (r rescueResponse) {
+	switch g := m.group(); {
+	case g == nil || g.id != q.Group: // this server has joined another group
+	case !q.Begin:
+		r.Last, r.Sees = new(g.log.Last()), m.net.Others()
+	default:
 		if err := g.startRescueGroup(); err != nil {
-			f.Refused = err.Error()
+			r.Refused = err.Error()
 		}
-		return
 	}
-	at := g.log.Last()
-	f.Knows = &at
-	for _, p := range e.o.Members.Peers() {
-		f.Sees = append(f.Sees, p.Node)
-	}
+	return r
 }
 
 // startRescueGroup makes this server begin a group that continues where the last one ended. After a crash, either the old or
 // the new group exists: see rescued.
 func (g *Group) startRescueGroup() error {
-	e, s := g.engine, g.engine.cluster
-	s.joining.Lock()
-	defer s.joining.Unlock()
-	e.changing.Lock() // no decision of the old group is carried out any more
-	defer e.changing.Unlock()
-	if e.group() != g {
+	m := g.member
+	m.joining.Lock()
+	defer m.joining.Unlock()
+	m.Host.Lock() // no decision of the old group is carried out any more
+	defer m.Host.Unlock()
+	if m.group() != g {
 		return nil // another server was faster
 	}
 	saved, err := g.rescueState()
@@ -157,17 +163,17 @@ func (g *Group) startRescueGroup() error {
 		return err
 	}
 	g.saving.Lock()
-	err = writeSealed(e.o.FS, g.path(), metaMagic, saved)
+	err = writeSealed(m.FS, g.path(), metaMagic, saved)
 	g.replaced = err == nil
 	g.saving.Unlock()
 	if err != nil {
 		return err
 	}
-	e.log.Warn("Continuing without the lost servers. Remove each of them with nats server cluster peer-remove")
-	if err := e.joinGroup((&identity{Node: s.self, Meta: g.id, Left: g.left}).with(saved)); err != nil {
+	m.Log.Warn("Continuing without the lost servers. Remove each of them with nats server cluster peer-remove")
+	if err := m.joinGroup((&identity{Node: g.net.Self, Meta: g.id, Left: g.left}).with(saved)); err != nil {
 		return err
 	}
-	e.tasks.Go("first election", e.group().log.Campaign)
+	m.Tasks.Go("first election", m.group().log.Campaign)
 	return nil
 }
 
@@ -180,12 +186,9 @@ func (g *Group) rescueState() (*savedState, error) {
 	if err != nil {
 		return nil, err
 	}
-	st := NewState()
-	if err := json.Unmarshal(old.State, &st); err != nil {
+	st, err := DecodeState(old.State)
+	if err != nil {
 		return nil, err
-	}
-	for _, a := range st.Streams {
-		st.index(a)
 	}
 	at := old.At.Index
 	err = g.log.Rest(at, func(p journal.Position, body []byte) {
@@ -204,7 +207,7 @@ func (g *Group) rescueState() (*savedState, error) {
 	st.Version, st.Rescued = Version, append(st.Rescued, g.id)
 	text, err := json.Marshal(&st)
 	return &savedState{
-		Group: smallerThan(g.id), At: journal.Position{Index: at + 1, Term: 1}, Members: &consensus.Members{Voters: []consensus.Node{g.engine.cluster.self}},
+		Group: smallerThan(g.id), At: journal.Position{Index: at + 1, Term: 1}, Members: &consensus.Members{Voters: []consensus.Node{g.net.Self}},
 		State: text, Instead: g.id,
 	}, err
 }
@@ -231,11 +234,11 @@ func (id *identity) with(saved *savedState) *identity {
 }
 
 // finishRescue completes a rescue that a crash has interrupted after the roster was written, but before the identity was.
-func (e *Engine) finishRescue(id *identity) (*identity, error) {
+func (m *Member) finishRescue(id *identity) (*identity, error) {
 	saved := new(savedState)
-	if err := readSealed(e.o.FS, (&Group{engine: e}).path(), metaMagic, saved); err != nil || saved.Instead == 0 || saved.Instead != id.Meta || saved.Members == nil {
+	if err := readSealed(m.FS, filepath.Join(m.Dir, metaFile), metaMagic, saved); err != nil || saved.Instead == 0 || saved.Instead != id.Meta || saved.Members == nil {
 		return id, nil // openGroup reports what is wrong
 	}
 	id = id.with(saved)
-	return id, e.saveIdentity(id)
+	return id, m.saveIdentity(id)
 }

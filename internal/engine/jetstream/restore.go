@@ -9,7 +9,6 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"dunlin/internal/core/account"
 	"dunlin/internal/core/stream"
 	"dunlin/internal/engine/archive"
 	"dunlin/internal/engine/broker"
@@ -48,14 +47,14 @@ var (
 
 // restoreJob is a stream that a client is sending.
 type restoreJob struct {
-	tenant *tenant
-	assignment  *Assignment
-	state  jsapi.StreamState // as the client reports it
-	by     *request
-	who    jsapi.EventClient
-	begun  time.Time
-	near   string        // the cluster that it belongs to, if there are several
-	client *local.Client // receives the chunks
+	svc        *Service
+	assignment *Assignment
+	state      jsapi.StreamState // as the client reports it
+	by         *request
+	who        jsapi.EventClient
+	begun      time.Time
+	near       string        // the cluster that it belongs to, if there are several
+	client     *local.Client // receives the chunks
 
 	to      *replica.Restoration
 	found   *jsapi.StreamState // according to the archive
@@ -76,18 +75,16 @@ func (r *request) restoreStream() {
 	if !r.decode(&q) || !r.allowsDeadLetter(&q.Config) {
 		return
 	}
-	t, config := r.tenant, &q.Config
+	t, config := r.svc, &q.Config
 	job := &restoreJob{
-		tenant: t, state: q.State, by: r, who: r.requesterInfo(), begun: time.Now().UTC(), read: make(chan struct{}),
-		assignment: &Assignment{ID: journal.ID(rand.Uint64()), Account: t.account.Name, Created: time.Now().UTC(), Config: config},
+		svc: t, state: q.State, by: r, who: r.requesterInfo(), begun: time.Now().UTC(), read: make(chan struct{}),
+		assignment: t.newStream(config),
 	}
 	if config.Name != r.to.Stream {
 		r.fail(jsapi.ErrStreamMismatch)
 		return
 	}
-	if t.engine.group() != nil {
-		job.near = r.clusterOfClient(config)
-	}
+	job.near = r.clusterOfClient(config)
 	if err := job.check(); err != nil {
 		r.fail(err)
 		return
@@ -97,8 +94,8 @@ func (r *request) restoreStream() {
 		r.fail(refusalOf(err, jsapi.ErrStreamRestore))
 		return
 	}
-	t.client.Publish(jsapi.SubjectRestoreCreate+config.Name, "", nil, marshal(&jsapi.RestoreCreate{
-		Event: newEvent(jsapi.TypeRestoreCreate), Stream: config.Name, Client: job.who, Domain: t.engine.o.Domain,
+	t.Client.Publish(jsapi.SubjectRestoreCreate+config.Name, "", nil, jsapi.Encode(&jsapi.RestoreCreate{
+		Event: newEvent(jsapi.TypeRestoreCreate), Stream: config.Name, Client: job.who, Domain: t.Env.Domain,
 	}))
 	r.answer(&jsapi.RestoreResponse{Response: r.head(nil), DeliverSubject: subj})
 }
@@ -113,35 +110,30 @@ func (r *request) requesterInfo() jsapi.EventClient {
 
 // check applies the checks for new streams.
 func (job *restoreJob) check() *jsapi.Error {
-	t, config := job.tenant, job.assignment.Config
-	for _, c := range t.configs() {
-		if c.Name == config.Name {
-			return jsapi.ErrStreamNameExistRestoreFailed
-		}
+	t, config := job.svc, job.assignment.Config
+	dir := t.api.Directory()
+	if dir.Lookup(t.Account.Name, config.Name) != nil {
+		return jsapi.ErrStreamNameExistRestoreFailed
 	}
 	scope := t.scope(false)
 	scope.Restoring = true
 	if err := jsapi.CheckStream(config, scope); err != nil {
 		return err
 	}
-	if t.engine.group() != nil {
-		return job.place()
-	}
-	return t.reserve(config, nil)
+	return dir.Place(t.Tenant, job.assignment, job.near, true)
 }
 
-// place chooses the servers of a stream in a cluster as for a new one, and repeats its earlier choice. The stream
+// PlaceRestored chooses the servers for a restored stream as for a new one, and repeats its earlier choice. The stream
 // begins with one replica on this server; the others copy that one, and may replace it.
-func (job *restoreJob) place() *jsapi.Error {
-	e, next := job.tenant.engine, job.assignment
-	replicas, err := e.placeNear(job.near, next.Config, next.Replicas, 0)
+func (pl *Placer) PlaceRestored(next *Assignment, near string) *jsapi.Error {
+	replicas, err := pl.placeNear(near, next.Config, next.Replicas, 0)
 	if err != nil {
 		return err
 	}
 	next.Replicas, next.InitialVoters, next.Leaving = replicas, nil, nil
-	mine := next.ReplicaOn(e.cluster.self)
+	mine := next.ReplicaOn(pl.g.net.Self)
 	if mine == nil {
-		mine = &ReplicaRef{RandomNode(), e.cluster.self}
+		mine = &ReplicaRef{RandomNode(), pl.g.net.Self}
 		next.Leaving = []ReplicaRef{*mine}
 	} else if len(replicas) == 1 && next.Config.Storage == jsapi.FileStorage {
 		return nil // the journal is its log
@@ -152,42 +144,32 @@ func (job *restoreJob) place() *jsapi.Error {
 
 // begin creates the folder, and returns the subject for the chunks.
 func (job *restoreJob) begin() (subj string, err error) {
-	e := job.tenant.engine
-	if e.restoring.Add(1) > restoresMax {
-		e.restoring.Add(-1)
+	e := job.svc.Env
+	if job.svc.api.restoring.Add(1) > restoresMax {
+		job.svc.api.restoring.Add(-1)
 		return "", errRestores
 	}
-	gone := *job.assignment
-	gone.Deleted, gone.InitialVoters, gone.Replicas, gone.Leaving = true, nil, nil, nil
-	if err = e.catalog.Put(&gone); err == nil {
-		options := e.replicaOptions(job.assignment)
-		if job.assignment.InitialVoters != nil {
-			options.Join = neverJoins
-		}
-		job.to, err = replica.Restore(options, e.clock.Now())
-	}
-	if err != nil {
-		e.restoring.Add(-1)
-		return "", errors.Join(err, e.discard(&gone))
+	if job.to, err = job.svc.api.Directory().Stage(job.assignment); err != nil {
+		job.svc.api.restoring.Add(-1)
+		return "", err
 	}
 	from, to := io.Pipe()
 	job.chunks = to
-	if !e.tasks.Go("restore", func(ctx context.Context) { job.run(ctx, from) }) {
+	if !e.Tasks.Go("restore", func(ctx context.Context) { job.run(ctx, from) }) {
 		return "", errStopping
 	}
-	job.client = local.New(job.tenant.account, e.tasks, "", rand.Uint64())
+	job.client = local.New(job.svc.Account, e.Tasks, "", rand.Uint64())
 	subj = restoreSubject + job.assignment.Config.Name + "." + newID()
-	job.silent = time.AfterFunc(restoreSilence, func() { e.tasks.Run(job.giveUp) })
+	job.silent = time.AfterFunc(restoreSilence, func() { e.Tasks.Run(job.giveUp) })
 	job.client.Subscribe(subj, "", job.receiveChunk)
 	return subj, nil
 }
 
 // run reads the archive. If it is invalid, everything is removed.
 func (job *restoreJob) run(ctx context.Context, from *io.PipeReader) {
-	e := job.tenant.engine
 	stop := context.AfterFunc(ctx, func() { from.CloseWithError(errStopping) })
 	defer stop()
-	defer e.restoring.Add(-1)
+	defer job.svc.api.restoring.Add(-1)
 	defer close(job.read)
 	if job.err = archive.Read(from, job); job.err == nil {
 		job.err = job.end()
@@ -199,9 +181,9 @@ func (job *restoreJob) run(ctx context.Context, from *io.PipeReader) {
 }
 
 func (job *restoreJob) discard() {
-	e := job.tenant.engine
-	if err := errors.Join(job.to.Discard(), e.discard(job.assignment)); err != nil && e.tasks.Context().Err() == nil {
-		e.log.Warn(fmt.Sprintf("Files of the stream %q, which was not restored, are left behind until the next start: %v", job.assignment.Config.Name, err))
+	e := job.svc.Env
+	if err := errors.Join(job.to.Discard(), job.svc.api.Directory().Unstage(job.assignment)); err != nil && e.Tasks.Context().Err() == nil {
+		e.Log.Warn(fmt.Sprintf("Files of the stream %q, which was not restored, are left behind until the next start: %v", job.assignment.Config.Name, err))
 	}
 }
 
@@ -228,9 +210,9 @@ func (job *restoreJob) receiveChunk(m *local.Msg) {
 	job.chunks.Close()
 	<-job.read
 	job.client.Close()
-	t, reply := job.tenant, m.Reply
+	t, reply := job.svc, m.Reply
 	enter := func() { job.activate(reply) }
-	if t.engine.group() != nil && t.line.add(t.engine.tasks, enter) || t.client.Take(func(*local.Msg) { enter() }, new(wire.Msg)) {
+	if t.group() != nil && t.line.add(t.Env.Tasks, enter) || t.Client.Take(func(*local.Msg) { enter() }, new(wire.Msg)) {
 		return
 	}
 	job.discard()
@@ -239,73 +221,55 @@ func (job *restoreJob) receiveChunk(m *local.Msg) {
 // activate makes the stream available to clients. Like all changes of the account's list of streams, it waits for its
 // turn.
 func (job *restoreJob) activate(reply string) {
-	t, e, config := job.tenant, job.tenant.engine, job.assignment.Config
 	if job.err != nil { // everything has already been removed
 		job.answer(reply, nil, job.err)
 		return
 	}
-	p, err := job.create()
-	if err != nil {
+	if err := job.create(); err != nil {
 		if !errors.Is(err, ErrNoQuorum) { // otherwise the others may still decide that it exists
 			job.discard()
 		}
 		job.answer(reply, nil, err)
 		return
 	}
-	t.client.Publish(jsapi.SubjectStreamCreated+config.Name, "", nil, t.streamAction("create", config.Name))
-	if p != nil {
-		p.ask(func() { job.answer(reply, p.info(true), nil) }, func(err *jsapi.Error) { job.answer(reply, nil, err) })
-		return
-	}
-	e.tasks.Go("ask a leader", func(ctx context.Context) {
-		ctx, cancel := context.WithTimeout(ctx, restoreSilence)
-		defer cancel()
-		if info := t.askLeader(ctx, job.assignment); info != nil {
-			job.answer(reply, info, nil)
-		} else {
-			job.answer(reply, nil, jsapi.ErrClusterNotAvail)
-		}
-	})
+	job.svc.adviseStream(jsapi.SubjectStreamCreated, "create", job.assignment.Config.Name)
+	job.by.awaitInfo(job.assignment, restoreSilence,
+		func(info *jsapi.StreamInfo) { job.answer(reply, info, nil) }, func(err *jsapi.Error) { job.answer(reply, nil, err) })
 }
 
-// create creates the stream. If it returns nil, the stream does not exist yet: the servers have agreed on it, and will
-// open it soon.
-func (job *restoreJob) create() (*Partition, error) {
-	t, e := job.tenant, job.tenant.engine
-	if !t.serves() {
-		return nil, jsapi.ErrNotEnabledForAccount
+// create adds the stream to the directory.
+func (job *restoreJob) create() error {
+	if !job.svc.serves() {
+		return jsapi.ErrNotEnabledForAccount
 	}
 	if err := job.check(); err != nil { // other streams may exist by now
-		return nil, err
+		return err
 	}
 	if err := job.checkRoom(); err != nil {
-		return nil, err
+		return err
 	}
-	if g := e.group(); g != nil {
-		return nil, g.Propose(e.tasks.Context(), &Command{Stream: job.assignment})
-	}
-	return t.create(job.assignment, job.inMemory())
+	return job.svc.api.Directory().Create(job.svc.Tenant, job.assignment, job.inMemory())
 }
 
 // answer answers the last chunk.
 func (job *restoreJob) answer(reply string, info *jsapi.StreamInfo, err error) {
 	a := &jsapi.StreamCreateResponse{Response: jsapi.Response{Type: jsapi.StreamCreate.ResponseType()}, StreamInfo: info}
 	if err != nil {
-		a.Error = jsapi.ErrStreamRestore.With(job.tenant.engine.publicText(err))
+		a.Error = jsapi.ErrStreamRestore.With(job.svc.Env.publicText(err))
 	} else {
 		a.Domain = "" // the form that clients know
 	}
 	job.complete()
 	if reply != "" {
-		job.tenant.client.Publish(reply, "", nil, marshal(a))
+		job.svc.Client.Publish(reply, "", nil, jsapi.Encode(a))
 	}
 }
 
 // complete announces the end of the restore, whatever its result.
 func (job *restoreJob) complete() {
-	t, name := job.tenant, job.assignment.Config.Name
-	t.client.Publish(jsapi.SubjectRestoreComplete+name, "", nil, marshal(&jsapi.RestoreComplete{
-		Event: newEvent(jsapi.TypeRestoreComplete), Stream: name, Start: job.begun, End: time.Now().UTC(), Bytes: job.bytes, Client: job.who, Domain: t.engine.o.Domain,
+	t, name := job.svc, job.assignment.Config.Name
+	t.Client.Publish(jsapi.SubjectRestoreComplete+name, "", nil, jsapi.Encode(&jsapi.RestoreComplete{
+		Event: newEvent(jsapi.TypeRestoreComplete), Stream: name, Start: job.begun, End: time.Now().UTC(), Bytes: job.bytes, Client: job.who, Domain: t.Env.Domain,
 	}))
 }
 
@@ -319,21 +283,15 @@ func (job *restoreJob) inMemory() *replica.Restoration {
 
 // checkRoom checks that the account and this server have enough room for what was read so far.
 func (job *restoreJob) checkRoom() error {
-	t, e, kind := job.tenant, job.tenant.engine, job.assignment.Config.Storage
+	server, config := job.svc.Env.Quota, job.assignment.Config
 	_, bytes := job.to.Store.Held()
-	mine, all := int64(-1), e.limits.Load().MaxStorage
-	if limits := t.limits.Load().For(job.assignment.Config.Replicas); limits != nil {
-		mine = limits.MaxStorage
-		if kind == jsapi.MemoryStorage {
-			mine, all = limits.MaxMemory, e.limits.Load().MaxMemory
-		}
-	}
-	switch {
-	case mine >= 0 && t.heldLike(job.assignment.Config, t.limits.Load())+int64(bytes) > mine:
+	if left, limited := job.svc.Left(config); limited && int64(bytes) > left {
 		return jsapi.ErrAccountResourcesExceeded
-	case all == account.Nothing || all > 0 && e.held[kind].Load()+int64(bytes) > all:
-		return jsapi.ErrInsufficientResources
-	case job.to.Durable() && (e.diskFull() || e.dirGone()):
+	}
+	if err := server.CheckRoom(config.Storage, int64(bytes)); err != nil {
+		return err
+	}
+	if job.to.Durable() && !server.Disk.Accepts() {
 		return jsapi.ErrStorageResourcesExceeded
 	}
 	job.checkAt = bytes + roomCheckBytes
@@ -381,7 +339,7 @@ func (job *restoreJob) Consumer(c *archive.Consumer) error {
 		return fmt.Errorf("consumer %q: %w", c.Name, err)
 	}
 	scope := &jsapi.ConsumerScope{
-		Stream: job.assignment.Config, Clustered: job.tenant.engine.cluster != nil,
+		Stream: job.assignment.Config, Clustered: job.svc.Env.Net != nil,
 		Others: func(yield func(*jsapi.ConsumerConfig) bool) {
 			for _, other := range job.to.Consumers.ByName {
 				if !yield(other.Saved.Config) {

@@ -2,6 +2,7 @@ package jetstream
 
 import (
 	"cmp"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -128,6 +129,16 @@ func NewState() State {
 		Servers: map[consensus.Node]*Server{}, Streams: map[journal.ID]*Assignment{}, Removed: map[consensus.Node]bool{}, Joined: map[journal.ID]bool{},
 		names: map[streamName]journal.ID{}, aside: map[journal.ID]bool{},
 	}
+}
+
+// DecodeState reads a State from its JSON.
+func DecodeState(text []byte) (State, error) {
+	st := NewState()
+	err := json.Unmarshal(text, &st)
+	for _, a := range st.Streams {
+		st.index(a)
+	}
+	return st, err
 }
 
 var (
@@ -406,10 +417,10 @@ func (st *State) Lookup(account, name string) *Assignment {
 	return first
 }
 
-// List lists the streams of an account. Of those with the same name, at most one is being served.
+// List lists the streams of an account. It includes those that are set aside, which may share a name.
 func (st *State) List(account string) (list []*Assignment) {
 	for _, a := range st.Streams {
-		if a.Account == account && !a.Deleted && (a.Aside == "" || st.Lookup(account, a.Config.Name) == a) {
+		if a.Account == account && !a.Deleted {
 			list = append(list, a)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"dunlin/internal/base/task"
 	"dunlin/internal/engine/journal"
 	"dunlin/internal/proto/jsapi"
 )
@@ -20,23 +21,18 @@ const (
 	scrubPause = 200 * time.Millisecond
 )
 
-func (e *Engine) scrub(ctx context.Context) {
+func (e *Env) scrub(ctx context.Context) {
 	read := map[journal.ID]time.Time{}
-	for sleep(ctx, scrubFirst) {
-		e.mu.RLock()
-		var due []*Partition
-		for id, p := range e.byID {
-			if p.assignment.Load().Config.Storage == jsapi.FileStorage && time.Since(read[id]) >= scrubEvery {
-				due = append(due, p)
-			}
-		}
-		e.mu.RUnlock()
-		slices.SortFunc(due, func(a, b *Partition) int { return cmp.Compare(a.id, b.id) })
+	for task.Sleep(ctx, scrubFirst) {
+		due := e.Select(func(p *Partition) bool {
+			return p.Assignment().Config.Storage == jsapi.FileStorage && time.Since(read[p.ID]) >= scrubEvery
+		})
+		slices.SortFunc(due, func(a, b *Partition) int { return cmp.Compare(a.ID, b.ID) })
 		for _, p := range due {
 			if p.scrub(ctx); ctx.Err() != nil {
 				return
 			}
-			read[p.id] = time.Now()
+			read[p.ID] = time.Now()
 		}
 	}
 }
@@ -48,7 +44,7 @@ func (p *Partition) scrub(ctx context.Context) {
 		next   uint64
 		damage error
 	}
-	for next := uint64(1); next > 0 && sleep(ctx, scrubPause); {
+	for next := uint64(1); next > 0 && task.Sleep(ctx, scrubPause); {
 		done := make(chan result, 1)
 		p.enqueue(nil, op{run: func() {
 			next, damage := p.replica.Store.CheckSome(next, scrubBytes)
@@ -57,22 +53,10 @@ func (p *Partition) scrub(ctx context.Context) {
 		select {
 		case r := <-done:
 			if next = r.next; r.damage != nil {
-				p.engine.log.Error(fmt.Sprintf("Stream %q of account %q: %v", p.name, p.tenant.account.Name, r.damage))
+				p.env.Log.Error(fmt.Sprintf("Stream %q of account %q: %v", p.Name, p.Tenant.Account.Name, r.damage))
 			}
 		case <-ctx.Done():
 			return
 		}
-	}
-}
-
-// sleep returns false if ctx ends first.
-func sleep(ctx context.Context, long time.Duration) bool {
-	t := time.NewTimer(long)
-	defer t.Stop()
-	select {
-	case <-ctx.Done():
-		return false
-	case <-t.C:
-		return true
 	}
 }

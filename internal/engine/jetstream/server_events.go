@@ -7,31 +7,31 @@ import (
 )
 
 // adviseSystem publishes an event in the system account, if a client subscribes to that.
-func (e *Engine) adviseSystem(subject string, event any) {
+func (e *Env) adviseSystem(subject string, event any) {
 	if t := e.system(); t != nil && t.listens(subject) {
-		t.client.Publish(subject, "", nil, marshal(event))
+		t.Client.Publish(subject, "", nil, jsapi.Encode(event))
 	}
 }
 
 // adviseDiskFull publishes that the disk is full.
-func (e *Engine) adviseDiskFull() {
+func (e *Env) adviseDiskFull() {
 	cluster := ""
-	if m := e.o.Members; m != nil && m.Cluster != nil {
-		cluster = m.Cluster()
+	if e.Net != nil {
+		cluster = e.Net.clusterName()
 	}
 	e.adviseSystem(jsapi.SubjectServerOutOfSpace, &jsapi.ServerEvent{
-		Event: newEvent(jsapi.TypeServerOutOfSpace), Server: e.o.Server, ServerID: e.o.ID, Cluster: cluster, Domain: e.o.Domain,
+		Event: newEvent(jsapi.TypeServerOutOfSpace), Server: e.Server, ServerID: e.ID, Cluster: cluster, Domain: e.Domain,
 	})
 }
 
 // adviseDropped publishes, at most once a second, how many calls of an account were refused because too many were
 // waiting.
-func (e *Engine) adviseDropped(t *tenant) {
-	now, last := e.clock.Now(), t.api.told.Load()
-	if now < last+int64(time.Second) || !t.api.told.CompareAndSwap(last, now) {
+func (s *Service) adviseDropped() {
+	now, last := s.Env.Clock.Now(), s.counts.told.Load()
+	if now < last+int64(time.Second) || !s.counts.told.CompareAndSwap(last, now) {
 		return
 	}
-	e.adviseSystem(jsapi.SubjectAPILimitReached, &jsapi.APILimitReached{
-		Event: newEvent(jsapi.TypeAPILimitReached), Server: e.o.Server, Domain: e.o.Domain, Dropped: t.api.dropped.Swap(0),
+	s.Env.adviseSystem(jsapi.SubjectAPILimitReached, &jsapi.APILimitReached{
+		Event: newEvent(jsapi.TypeAPILimitReached), Server: s.Env.Server, Domain: s.Env.Domain, Dropped: s.counts.dropped.Swap(0),
 	})
 }

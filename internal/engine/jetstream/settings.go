@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"dunlin/internal/base/task"
 	"dunlin/internal/core/stream"
 	"dunlin/internal/engine/journal"
 	"dunlin/internal/proto/jsapi"
@@ -57,12 +58,12 @@ func (s *settings) inLog(a *Assignment) bool {
 	if a.InitialVoters != nil && s.isLatest(a) && machine.Revision() < a.SettingsRevision() {
 		return false
 	}
-	return bytes.Equal(marshal(machine.Config()), marshal(a.Config))
+	return bytes.Equal(jsapi.Encode(machine.Config()), jsapi.Encode(a.Config))
 }
 
 // latest is the newest configuration that this server knows. It runs in the loop.
 func (s *settings) latest() *jsapi.StreamConfig {
-	if a := s.p.assignment.Load(); s.isLatest(a) {
+	if a := s.p.Assignment(); s.isLatest(a) {
 		return a.Config
 	}
 	return new(*s.p.replica.Machine.Config()) // the machine changes its own in place
@@ -77,7 +78,7 @@ func (s *settings) apply() {
 		return
 	}
 	s.loggedRevision.Store(p.replica.Machine.Revision())
-	switch a := p.assignment.Load(); {
+	switch a := p.Assignment(); {
 	case s.inLog(a):
 	case s.isLatest(a):
 		_ = l.configure(journal.Control, p.assignment.Load, func(stream.Result) {}) // the next leader does it again
@@ -110,9 +111,9 @@ func (l *leader) confirmRevision() {
 	}
 	l.confirming = true
 	p := l.p
-	p.engine.tasks.Go("confirm settings", func(ctx context.Context) {
-		revision := p.engine.latestRevision(ctx, p.id)
-		if revision == 0 && !sleep(ctx, confirmAgain) {
+	p.env.Tasks.Go("confirm settings", func(ctx context.Context) {
+		revision := p.env.metadata.LatestRevision(ctx, p.ID)
+		if revision == 0 && !task.Sleep(ctx, confirmAgain) {
 			return
 		}
 		p.Do(func() {
@@ -122,16 +123,4 @@ func (l *leader) confirmRevision() {
 			}
 		})
 	})
-}
-
-// latestRevision is the revision of a stream's settings that the meta group has committed; 0 if it does not answer.
-func (e *Engine) latestRevision(ctx context.Context, id journal.ID) uint64 {
-	g := e.group()
-	if g == nil || !g.CatchUp(ctx) {
-		return 0
-	}
-	if latest := g.Stream(id); latest != nil {
-		return latest.SettingsRevision()
-	}
-	return 0
 }

@@ -57,7 +57,7 @@ func (f *flock) start(self consensus.Node, fs *disk.Mem) {
 	named := cmp.Or(f.named, 3)
 	w := start(f.t, fs, func(o *jetstream.Options) {
 		o.Server = fmt.Sprint("S", self%10) // 13 is S3 again, with another disk
-		o.Members = &jetstream.Members{Self: self, Send: f.send(self), Peers: func() []jetstream.Peer { return f.peers(self) }, Expect: func() int { return named }}
+		o.Members = &jetstream.Members{Node: self, Send: f.send(self), Peers: func() []jetstream.Peer { return f.peers(self) }, Expect: func() int { return named }}
 		o.Members.Leaving = func() bool { return f.leaving.Load() == uint64(self) }
 		o.Members.Reaches = func(string, *account.Account, []byte) bool { return !f.apart.Load() }
 		if f.clusters != nil {

@@ -1,6 +1,7 @@
 package jetstream
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -42,7 +43,7 @@ var (
 
 // backup is the archive of a stream that is being sent to a client.
 type backup struct {
-	p  *Partition
+	p       *Partition
 	client  *local.Client
 	to, ack string
 	chunk   []byte
@@ -75,46 +76,40 @@ func (r *request) backupStream() {
 		r.fail(jsapi.ErrSnapshotDeliverSubjectInvalid)
 		return
 	}
-	r.on(p, func() { r.beginBackup(p, &q) })
-}
-
-func or(n, usual int) int {
-	if n == 0 {
-		return usual
-	}
-	return n
+	r.on(p, func(h Handle) { r.beginBackup(h, &q) })
 }
 
 // beginBackup records the current state. It runs in the loop.
-func (r *request) beginBackup(p *Partition, q *jsapi.SnapshotRequest) {
-	t, info, begun, who := p.tenant, p.info(false), time.Now().UTC(), r.requesterInfo()
+func (r *request) beginBackup(h Handle, q *jsapi.SnapshotRequest) {
+	p, t := r.loop, r.svc
+	info, begun, who := h.Info(false), time.Now().UTC(), r.requesterInfo()
 	b := &backup{
-		p: p, to: q.DeliverSubject, ack: snapshotAck + p.name + "." + newID() + ".",
-		size: min(max(or(q.ChunkSize, chunkUsual), chunkMin), chunkMax), window: min(max(or(q.WindowSize, windowUsual), 1), windowMax), woken: make(chan struct{}, 1),
+		p: p, to: q.DeliverSubject, ack: snapshotAck + p.Name + "." + newID() + ".",
+		size: min(max(cmp.Or(q.ChunkSize, chunkUsual), chunkMin), chunkMax), window: min(max(cmp.Or(q.WindowSize, windowUsual), 1), windowMax), woken: make(chan struct{}, 1),
 	}
 	var consumers []*archive.Consumer
 	if !q.NoConsumers {
-		for _, c := range p.leader.visible() {
+		for _, c := range h.Consumers() {
 			config := c.Saved.Config.FitTo(&info.Config)
-			consumers = append(consumers, &archive.Consumer{Name: c.Name, Config: config, Positions: c.dispatch.Positions()})
+			consumers = append(consumers, &archive.Consumer{Name: c.Name, Config: config, Positions: c.Positions()})
 		}
 	}
 	listens := make(chan struct{}, 1)
-	watch := t.account.Watch(b.to, func() {
+	watch := t.Account.Watch(b.to, func() {
 		select {
 		case listens <- struct{}{}:
 		default:
 		}
 	})
-	started := p.engine.tasks.Go("backup", func(ctx context.Context) {
+	started := p.Tenant.Env.Tasks.Go("backup", func(ctx context.Context) {
 		b.awaitClient(ctx, listens)
 		watch.Stop()
 		failed := b.send(ctx, &info.State, consumers)
-		done := &jsapi.SnapshotComplete{Event: newEvent(jsapi.TypeSnapshotComplete), Stream: p.name, Start: begun, End: time.Now().UTC(), Client: who, Domain: p.engine.o.Domain}
+		done := &jsapi.SnapshotComplete{Event: newEvent(jsapi.TypeSnapshotComplete), Stream: p.Name, Start: begun, End: time.Now().UTC(), Client: who, Domain: p.Tenant.Env.Domain}
 		if failed != nil {
-			done.Error = p.engine.publicText(failed)
+			done.Error = p.Tenant.Env.publicText(failed)
 		}
-		t.client.Publish(jsapi.SubjectSnapshotComplete+p.name, "", nil, marshal(done))
+		t.Client.Publish(jsapi.SubjectSnapshotComplete+p.Name, "", nil, jsapi.Encode(done))
 	})
 	if !started {
 		watch.Stop()
@@ -122,15 +117,15 @@ func (r *request) beginBackup(p *Partition, q *jsapi.SnapshotRequest) {
 		return
 	}
 	r.answer(&jsapi.SnapshotResponse{Response: r.head(nil), Config: &info.Config, State: &info.State})
-	t.client.Publish(jsapi.SubjectSnapshotCreate+p.name, "", nil, marshal(&jsapi.SnapshotCreate{
-		Event: newEvent(jsapi.TypeSnapshotCreate), Stream: p.name, State: info.State, Client: who, Domain: p.engine.o.Domain,
+	t.Client.Publish(jsapi.SubjectSnapshotCreate+p.Name, "", nil, jsapi.Encode(&jsapi.SnapshotCreate{
+		Event: newEvent(jsapi.TypeSnapshotCreate), Stream: p.Name, State: info.State, Client: who, Domain: p.Tenant.Env.Domain,
 	}))
 }
 
 // awaitClient waits until the client subscribes to the subject of the chunks itself. The wildcard subscription for its
 // replies may match that, too, but then the first chunks would be lost.
 func (b *backup) awaitClient(ctx context.Context, listens <-chan struct{}) {
-	if b.p.tenant.account.Subs.HasLiteral(b.to, "") {
+	if b.p.Tenant.Account.Subs.HasLiteral(b.to, "") {
 		return
 	}
 	wait := time.NewTimer(interestWait)
@@ -144,8 +139,8 @@ func (b *backup) awaitClient(ctx context.Context, listens <-chan struct{}) {
 
 // send sends the whole archive, and reports the result at the end.
 func (b *backup) send(ctx context.Context, state *jsapi.StreamState, consumers []*archive.Consumer) error {
-	t := b.p.tenant
-	b.client = local.New(t.account, b.p.engine.tasks, "", rand.Uint64())
+	t := b.p.Tenant
+	b.client = local.New(t.Account, b.p.Tenant.Env.Tasks, "", rand.Uint64())
 	defer b.client.Close()
 	b.client.Subscribe(b.ack+"*.*", "", b.confirm)
 	err := b.write(ctx, state, consumers)
@@ -156,7 +151,7 @@ func (b *backup) send(ctx context.Context, state *jsapi.StreamState, consumers [
 	case errors.Is(err, errNoFlow):
 		header = []byte("NATS/1.0 408 No Flow Response\r\n\r\n")
 	case err != nil:
-		header = fmt.Appendf(nil, "NATS/1.0 500 %s\r\n\r\n", strings.NewReplacer("\r", " ", "\n", " ").Replace(b.p.engine.publicText(err)))
+		header = fmt.Appendf(nil, "NATS/1.0 500 %s\r\n\r\n", strings.NewReplacer("\r", " ", "\n", " ").Replace(b.p.Tenant.Env.publicText(err)))
 	default:
 		if len(b.chunk) > 0 {
 			b.client.Publish(b.to, "", nil, b.chunk)
@@ -173,7 +168,7 @@ func (b *backup) send(ctx context.Context, state *jsapi.StreamState, consumers [
 // write writes the archive: the current messages and, if new messages replace old ones, also those that arrive until it
 // is complete. Otherwise, the archive could contain neither the old nor the new message of some subjects.
 func (b *backup) write(ctx context.Context, state *jsapi.StreamState, consumers []*archive.Consumer) error {
-	p, config := b.p, b.p.assignment.Load().Config
+	p, config := b.p, b.p.Assignment().Config
 	replaces := config.MaxMsgsPer > 0 || config.AllowRollup
 	w := archive.NewWriter(backupWriter{b, ctx}, time.Now())
 	saved := *state
@@ -189,20 +184,14 @@ func (b *backup) write(ctx context.Context, state *jsapi.StreamState, consumers 
 	var piece []byte
 	for next, more := state.FirstSeq, true; more; {
 		piece = piece[:0]
-		err := p.inLoop(func() (err error) {
-			if p.ended != nil {
-				return p.ended
+		after, last, err := p.Scan(next, func(m *stream.Message) bool {
+			if len(piece) >= backupPiece || m.Seq > state.LastSeq && !replaces {
+				return false
 			}
-			next, err = p.replica.Store.Walk(next, func(m *stream.Message, _ []byte) bool {
-				if len(piece) >= backupPiece || m.Seq > state.LastSeq && !replaces {
-					return false
-				}
-				piece = archive.AppendMessage(piece, m)
-				return true
-			})
-			more = next <= p.replica.Store.Last() && (next <= state.LastSeq || replaces)
-			return err
+			piece = archive.AppendMessage(piece, m)
+			return true
 		})
+		next, more = after, after <= last && (after <= state.LastSeq || replaces)
 		if err == nil {
 			err = w.Messages(piece)
 		}

@@ -16,7 +16,7 @@ import (
 func (l *leader) startSources(c *jsapi.StreamConfig) {
 	p, old := l.p, l.sources
 	l.sources = nil
-	to := &sourcing.Target{Host: (*target)(p), Stream: p.name, Domain: p.engine.o.Domain, Client: p.tenant.client, Log: p.engine.log, API: p.engine.apiOf}
+	to := &sourcing.Target{Host: (*target)(p), Stream: p.Name, Domain: p.env.Domain, Client: p.Tenant.Client, Log: p.env.Log, API: p.env.apiOf}
 	add := func(config *jsapi.StreamSource, mirror bool) {
 		for i, from := range old {
 			if from != nil && from.Copies(config, mirror) {
@@ -26,7 +26,7 @@ func (l *leader) startSources(c *jsapi.StreamConfig) {
 		}
 		from, err := sourcing.New(to, config, mirror)
 		if err != nil {
-			p.engine.log.Error(fmt.Sprintf("Stream %q cannot copy from %q: %v", p.name, config.Name, err))
+			p.env.Log.Error(fmt.Sprintf("Stream %q cannot copy from %q: %v", p.Name, config.Name, err))
 			return
 		}
 		l.sources = append(l.sources, from)
@@ -62,9 +62,9 @@ func (l *leader) deleteSources() {
 
 // restartSources makes the account's streams retry copying the stream with this name, which was just created, or all
 // their sources if name is "".
-func (t *tenant) restartSources(name string) {
-	for _, p := range t.list() {
-		c := p.assignment.Load().Config
+func (t *Tenant) restartSources(name string) {
+	for _, p := range t.Partitions() {
+		c := p.Assignment().Config
 		if c.Mirror == nil && len(c.Sources) == 0 {
 			continue
 		}
@@ -114,8 +114,8 @@ func (t *target) Propose(command []byte, applied func(*stream.Outcome)) *jsapi.E
 	}
 	at, err := t.replica.Log.Propose(command, journal.Publish)
 	if err != nil {
-		t.engine.reclaim() // the log may be full of commands that a checkpoint already covers
-		return t.engine.refusal(err)
+		t.env.reclaim() // the log may be full of commands that a checkpoint already covers
+		return t.env.storeError(err)
 	}
 	t.leader.proposals = append(t.leader.proposals, proposal{at: at, copied: applied})
 	return nil

@@ -3,20 +3,28 @@ package jetstream
 import (
 	"errors"
 	"fmt"
+	"log/slog"
 	"sync/atomic"
 	"time"
 
+	"dunlin/internal/base/disk"
 	"dunlin/internal/engine/journal"
 )
 
-// space is what is known about the disk.
-type space struct {
-	checkpoint int64 // after this many bytes, a checkpoint is due
+// Disk watches the free space and the directory of the streams.
+type Disk struct {
+	FS    disk.FS
+	Dir   string
+	Lock  disk.Lock // of Dir
+	Log   *slog.Logger
+	Clock *Clock
+	// Filled is called when the disk has become full, and Reclaim whenever it is found to be full.
+	Filled, Reclaim func()
 
-	full   atomic.Bool                 // at the last check
-	looked atomic.Int64                // the time of the last check
-	held   atomic.Int64                // when the folder was last seen to exist
-	gone   atomic.Pointer[vanishError] // nil while the folder exists
+	full         atomic.Bool                 // the result of the last check
+	spaceChecked atomic.Int64                // when the free space was last checked
+	dirChecked   atomic.Int64                // when the directory was last checked
+	gone         atomic.Pointer[vanishError] // nil while the directory exists
 }
 
 type vanishError struct{ error }
@@ -26,8 +34,8 @@ type vanishError struct{ error }
 // file.
 const sparedMax = 128 << 20
 
-func (e *Engine) diskReserve() int64 {
-	size, err := e.o.FS.Size(e.o.Dir)
+func (d *Disk) reserve() int64 {
+	size, err := d.FS.Size(d.Dir)
 	if err != nil {
 		return sparedMax
 	}
@@ -41,38 +49,38 @@ const (
 	holdAgain = int64(time.Second)
 )
 
-// diskFull reports that there is no space for messages. If another program has used up the rest, messages accepted
+// isFull reports that there is no space for messages. If another program has used up the rest, messages accepted
 // earlier wait in memory until they can be written to their segment.
-func (e *Engine) diskFull() bool {
-	now, s := e.clock.Now(), &e.space
-	if now < s.looked.Load()+lookAgain && !s.full.Load() {
+func (d *Disk) isFull() bool {
+	now := d.Clock.Now()
+	if now < d.spaceChecked.Load()+lookAgain && !d.full.Load() {
 		return false
 	}
-	s.looked.Store(now)
-	free, err := e.o.FS.Free(e.o.Dir)
-	full := err == nil && free < sparedMax && free < e.diskReserve() // the next write will return the same error
-	if s.full.Swap(full) != full {
+	d.spaceChecked.Store(now)
+	free, err := d.FS.Free(d.Dir)
+	full := err == nil && free < sparedMax && free < d.reserve() // the next write will return the same error
+	if d.full.Swap(full) != full {
 		if full {
-			e.log.Error(fmt.Sprintf("The disk of %s is full: streams accept no messages until more than %s are free; now %s are. "+
-				"Delete messages or other files, or enlarge the disk. Reading, acknowledging and deleting still work", e.o.Dir, megabytes(e.diskReserve()), megabytes(free)))
-			e.adviseDiskFull()
+			d.Log.Error(fmt.Sprintf("The disk of %s is full: streams accept no messages until more than %s are free; now %s are. "+
+				"Delete messages or other files, or enlarge the disk. Reading, acknowledging and deleting still work", d.Dir, megabytes(d.reserve()), megabytes(free)))
+			d.Filled()
 		} else {
-			e.log.Info("The disk has free space again; streams accept messages")
+			d.Log.Info("The disk has free space again; streams accept messages")
 		}
 	}
 	if full {
-		e.reclaim()
+		d.Reclaim()
 	}
 	return full
 }
 
-// disk returns how much of the disk is free, and its size; zeros if that is unknown.
-func (e *Engine) disk() (free, size int64) {
-	free, err := e.o.FS.Free(e.o.Dir)
+// Space returns how much of the disk is free, and its size; zeros if that is unknown.
+func (d *Disk) Space() (free, size int64) {
+	free, err := d.FS.Free(d.Dir)
 	if err != nil {
 		return 0, 0
 	}
-	if size, err = e.o.FS.Size(e.o.Dir); err != nil {
+	if size, err = d.FS.Size(d.Dir); err != nil {
 		return 0, 0
 	}
 	return free, size
@@ -80,61 +88,67 @@ func (e *Engine) disk() (free, size int64) {
 
 // stalled logs that the journal is waiting for space or, if full is nil, that it continues. With a quota, the disk
 // itself may have space all the time.
-func (e *Engine) stalled(full error) {
+func (d *Disk) stalled(full error) {
 	if full != nil {
-		e.log.Error(fmt.Sprintf("The journal is waiting for disk space; published messages are neither stored nor acknowledged until then: %v", full))
+		d.Log.Error(fmt.Sprintf("The journal is waiting for disk space; published messages are neither stored nor acknowledged until then: %v", full))
 	} else {
-		e.log.Info("The journal has space again")
+		d.Log.Info("The journal has space again")
 	}
 }
 
 // dirGone reports that the streams' folder was removed, or hidden by a mount. Writes to open files still succeed
 // then, but the next start would not find them.
-func (e *Engine) dirGone() bool {
-	now, s := e.clock.Now(), &e.space
-	last := s.held.Load()
-	if now < last+holdAgain || !s.held.CompareAndSwap(last, now) {
-		return s.gone.Load() != nil
+func (d *Disk) dirGone() bool {
+	now := d.Clock.Now()
+	last := d.dirChecked.Load()
+	if now < last+holdAgain || !d.dirChecked.CompareAndSwap(last, now) {
+		return d.gone.Load() != nil
 	}
-	err := e.lock.Held()
+	err := d.Lock.Held()
 	if err == nil {
-		if s.gone.Swap(nil) != nil {
-			e.log.Info(fmt.Sprintf("The folder %s is back; streams accept messages", e.o.Dir))
+		if d.gone.Swap(nil) != nil {
+			d.Log.Info(fmt.Sprintf("The folder %s is back; streams accept messages", d.Dir))
 		}
 		return false
 	}
-	if s.gone.Swap(&vanishError{err}) == nil {
-		e.log.Error(fmt.Sprintf("The folder %s is gone; streams accept no messages until it is back. Messages acknowledged in the last second may be lost: %v", e.o.Dir, err))
+	if d.gone.Swap(&vanishError{err}) == nil {
+		d.Log.Error(fmt.Sprintf("The folder %s is gone; streams accept no messages until it is back. Messages acknowledged in the last second may be lost: %v", d.Dir, err))
 	}
 	return true
 }
 
-// Refusing returns the reason why streams with files accept no messages; nil if they do.
-func (e *Engine) Refusing() error {
-	failed := e.journal.Refusing()
+// Refusing returns the reason why streams with files accept no messages; nil if they do. failed is the
+// journal's reason, if it has one.
+func (d *Disk) Refusing(failed error) error {
 	switch {
 	case failed != nil && !errors.Is(failed, journal.ErrFull):
 		return failed
-	case e.dirGone():
-		return fmt.Errorf("the folder of the streams is gone: %w", e.space.gone.Load())
-	case e.diskFull():
-		free, _ := e.o.FS.Free(e.o.Dir) // diskFull has just succeeded in reading it
-		return fmt.Errorf("the disk of %s is full: %s are free, and %s are kept for acknowledgements and deletes", e.o.Dir, megabytes(free), megabytes(e.diskReserve()))
+	case d.dirGone():
+		return fmt.Errorf("the folder of the streams is gone: %w", d.gone.Load())
+	case d.isFull():
+		free, _ := d.FS.Free(d.Dir) // isFull has just succeeded in reading it
+		return fmt.Errorf("the disk of %s is full: %s are free, and %s are kept for acknowledgements and deletes", d.Dir, megabytes(free), megabytes(d.reserve()))
 	}
 	return failed
 }
 
 // warnOfSpace warns at startup if the disk is full, or soon will be.
-func (e *Engine) warnOfSpace() {
-	free, err := e.o.FS.Free(e.o.Dir)
-	if err != nil || e.diskFull() { // which has reported it
+func (d *Disk) warnOfSpace() {
+	free, err := d.FS.Free(d.Dir)
+	if err != nil || d.isFull() { // which has reported it
 		return
 	}
-	if spared := e.diskReserve(); free < 2*spared {
-		e.log.Warn(fmt.Sprintf("The disk of %s is nearly full: %s are free, and streams accept no messages once less than %s are. "+
-			"Delete messages or other files, or enlarge the disk", e.o.Dir, megabytes(free), megabytes(spared)))
+	if spared := d.reserve(); free < 2*spared {
+		d.Log.Warn(fmt.Sprintf("The disk of %s is nearly full: %s are free, and streams accept no messages once less than %s are. "+
+			"Delete messages or other files, or enlarge the disk", d.Dir, megabytes(free), megabytes(spared)))
 	}
 }
 
 // megabytes formats a size for people.
 func megabytes(n int64) string { return fmt.Sprintf("%.1f MB", float64(n)/(1<<20)) }
+
+// WasFull reports whether the disk was full at the last check.
+func (d *Disk) WasFull() bool { return d.full.Load() }
+
+// Accepts reports whether streams may write messages to files.
+func (d *Disk) Accepts() bool { return !d.isFull() && !d.dirGone() }

@@ -25,22 +25,21 @@ import (
 // Partition is one replicated log of a stream on this server, with everything that serves it. Each of its parts has a
 // single job. Unless a part says otherwise, only the loop may use it.
 type Partition struct {
-	engine *Engine
-	tenant *tenant
-	id     journal.ID
-	name   string
+	env    *Env
+	Tenant *Tenant
+	ID     journal.ID
+	Name   string
 
 	// Any goroutine may use these fields.
 	assignment atomic.Pointer[Assignment]
-	used       usage
+	Usage      Usage
 	leads      atomic.Bool                   // whether this server is the leader
 	log        atomic.Pointer[consensus.Log] // nil if the stream is not replicated
 	ledSince   atomic.Int64                  // Unix time in ns; 0 while another server leads
 	ledIn      atomic.Uint64                 // the last term in which this server led
 	settledAt  atomic.Uint64                 // the revision of the assignment whose replicas the group has, plus one
 	fault      atomic.Pointer[jsapi.Error]   // the error that has stopped the partition
-	arrived    arrivedCalls
-	deadline   Deadline // belongs to the scheduler
+	deadline   Deadline                      // belongs to the scheduler
 
 	replica *replica.Replica
 	leader  *leader      // nil while another server leads, and after the partition has ended
@@ -77,6 +76,30 @@ func (p *Partition) connectParts() *Partition {
 	return p
 }
 
+// Assignment is what the catalog or the metadata says about the partition.
+func (p *Partition) Assignment() *Assignment { return p.assignment.Load() }
+
+// Log is the partition's Raft group, or nil if the journal is its log.
+func (p *Partition) Log() *consensus.Log { return p.log.Load() }
+
+// IsLeader reports whether this server leads the partition.
+func (p *Partition) IsLeader() bool { return p.leads.Load() }
+
+// LedSince is when this server began to lead, as a Unix time in ns; 0 while it does not lead.
+func (p *Partition) LedSince() int64 { return p.ledSince.Load() }
+
+// Fault is the error that has stopped the partition, or nil.
+func (p *Partition) Fault() *jsapi.Error { return p.fault.Load() }
+
+// Durable reports whether the partition has files.
+func (p *Partition) Durable() bool { return p.replica.Durable() }
+
+// Refused is how many publishes this server has answered with an error.
+func (p *Partition) Refused() uint64 { return p.out.refused.Load() }
+
+// LoggedRevision is the revision of the settings in the log, when the leader last checked.
+func (p *Partition) LoggedRevision() uint64 { return p.settings.loggedRevision.Load() }
+
 func (p *Partition) Deadline() *Deadline { return &p.deadline }
 
 // outbox publishes what a partition sends to clients. It reuses its buffers, so a message costs no allocation.
@@ -94,17 +117,17 @@ type outbox struct {
 // refuse tells a publisher that a message was not stored.
 func (out *outbox) refuse(reply []byte, err *jsapi.Error) {
 	out.refused.Add(1)
-	out.send(reply, nil, nil, marshal(&jsapi.PubAckResponse{Error: err, PubAck: &jsapi.PubAck{Stream: out.p.name}}))
+	out.send(reply, nil, nil, jsapi.Encode(&jsapi.PubAckResponse{Error: err, PubAck: &jsapi.PubAck{Stream: out.p.Name}}))
 }
 
-// refusal is the error for clients if the log does not accept a command.
-func (e *Engine) refusal(err error) *jsapi.Error {
+// storeError is the error for clients if the log does not accept a command.
+func (e *Env) storeError(err error) *jsapi.Error {
 	return jsapi.ErrStreamStoreFailed.With(e.publicText(err))
 }
 
 // publicText converts err for clients: it hides the path of the server's files.
-func (e *Engine) publicText(err error) string {
-	return strings.ReplaceAll(err.Error(), e.o.Dir+string(filepath.Separator), "")
+func (e *Env) publicText(err error) string {
+	return strings.ReplaceAll(err.Error(), e.Dir+string(filepath.Separator), "")
 }
 
 // Do implements replica.Host.
@@ -120,13 +143,13 @@ func (p *Partition) Changed(before, now replica.State, err error) {
 		p.checkpointer.idleDetail.Store(nil)
 	case replica.Offline:
 		if before != replica.Opening { // otherwise, the caller gets the error
-			p.engine.log.Error(fmt.Sprintf("Stream %q of account %q is offline: %v", p.name, p.tenant.account.Name, err))
+			p.env.Log.Error(fmt.Sprintf("Stream %q of account %q is offline: %v", p.Name, p.Tenant.Account.Name, err))
 		}
-		p.ended = jsapi.ErrStreamOfflineReason.With(p.engine.publicText(err))
+		p.ended = jsapi.ErrStreamOfflineReason.With(p.env.publicText(err))
 		p.fault.Store(p.ended)
-		p.engine.scheduler.Set(p, 0)
+		p.env.scheduler.Set(p, 0)
 		if p.Replicated() && (replica.IsDamage(err) || errors.Is(err, errDiffers)) {
-			p.engine.tasks.Go("repair", p.snapshots.repair)
+			p.env.Tasks.Go("repair", p.snapshots.repair)
 		}
 	}
 }
@@ -134,7 +157,7 @@ func (p *Partition) Changed(before, now replica.State, err error) {
 // setTerm makes the stream lead in a term, or follow if the term is 0.
 func (p *Partition) setTerm(term uint64) {
 	p.stepDown(consumer.LeadershipChange, jsapi.ErrClusterNotAvail)
-	if p.arrived.clear(); term > 0 {
+	if term > 0 {
 		p.ledIn.Store(term)
 		p.ledSince.Store(time.Now().UnixNano())
 	}
@@ -156,9 +179,9 @@ func (p *Partition) setTerm(term uint64) {
 // read.
 func (p *Partition) freeze(err error) {
 	if !errors.Is(err, journal.ErrClosed) { // otherwise the server is shutting down
-		p.engine.log.Error(fmt.Sprintf("Stream %q of account %q is read-only until the server is restarted: %v", p.name, p.tenant.account.Name, err))
+		p.env.Log.Error(fmt.Sprintf("Stream %q of account %q is read-only until the server is restarted: %v", p.Name, p.Tenant.Account.Name, err))
 	}
-	why := p.engine.refusal(err)
+	why := p.env.storeError(err)
 	p.fault.Store(why)
 	p.replica.Fail(err)
 	if l := p.leader; l != nil {
@@ -173,13 +196,51 @@ func (p *Partition) freeze(err error) {
 func (p *Partition) close(why *jsapi.Error) error {
 	p.stepDown(consumer.LeadershipChange, why)
 	p.ended = why
-	p.engine.scheduler.Set(p, 0)
-	p.setUsage(0, 0)
+	p.env.scheduler.Set(p, 0)
+	p.Tenant.Count(&p.Usage, p.Assignment().Config, 0, 0)
 	err := p.replica.Close()
 	if err != nil {
-		p.engine.log.Warn(fmt.Sprintf("Stream %q was not closed cleanly: %v", p.name, err))
+		p.env.Log.Warn(fmt.Sprintf("Stream %q was not closed cleanly: %v", p.Name, err))
 	}
 	return err
+}
+
+// Reconfigure changes the configuration of a partition outside a cluster, and returns when the change is in force.
+func (p *Partition) Reconfigure(a *Assignment) error {
+	if err := p.settings.configure(a.Config, journal.Control); err != nil {
+		return err
+	}
+	p.assignment.Store(a)
+	p.batching.allow(a.Config)
+	p.serve(a.Config)
+	return nil
+}
+
+// Reassign passes a new revision from the metadata to the partition. Its leader proposes the settings.
+func (p *Partition) Reassign(a *Assignment) {
+	p.assignment.Store(a)
+	if l := p.Log(); l != nil {
+		l.Locate(a.Locations())
+	}
+	p.Do(p.settings.apply)
+}
+
+// Checkpoint starts a checkpoint, or calls stopped if the partition can no longer write one.
+func (p *Partition) Checkpoint(stopped func()) {
+	p.enqueue(nil, op{run: func() { p.replica.Checkpoint() }, refuse: func(*jsapi.Error) { stopped() }, anywhere: true})
+}
+
+// Close closes a partition that no client has used, even if it is offline.
+func (p *Partition) Close() (err error) {
+	end := func() { err = p.close(jsapi.ErrNotEnabledForAccount) }
+	p.ask(end, func(*jsapi.Error) { end() })
+	return err
+}
+
+// Delete ends a partition whose stream was deleted, and removes its data.
+func (p *Partition) Delete() {
+	p.unsubscribe()
+	p.ask(p.delete, func(*jsapi.Error) { p.delete() })
 }
 
 // delete ends a deleted stream, and removes its data. It runs in the loop.
@@ -187,18 +248,18 @@ func (p *Partition) delete() {
 	if l := p.leader; l != nil {
 		for _, c := range l.consumers() {
 			if !c.Saved.Config.Direct {
-				p.tenant.adviseConsumer("delete", c)
+				p.Tenant.adviseConsumer("delete", c)
 			}
 		}
 		l.deleteSources()
 	}
 	p.stepDown(consumer.ConsumerDeleted, jsapi.ErrStreamNotFound)
 	p.ended = jsapi.ErrStreamNotFound
-	p.engine.scheduler.Set(p, 0)
+	p.env.scheduler.Set(p, 0)
 	p.out.pub.FlushAll()
-	p.setUsage(0, 0)
+	p.Tenant.Count(&p.Usage, p.Assignment().Config, 0, 0)
 	if err := p.replica.Delete(); err != nil {
-		p.engine.log.Warn(fmt.Sprintf("Files of the deleted stream %q are left behind: %v", p.name, err))
+		p.env.Log.Warn(fmt.Sprintf("Files of the deleted stream %q are left behind: %v", p.Name, err))
 	}
 }
 
@@ -214,10 +275,10 @@ type ingestSubs struct {
 func (p *Partition) subscribe(subjects []string) {
 	var at []string
 	for _, subj := range subjects {
-		at = append(at, p.engine.addresses(subj)...)
+		at = append(at, p.env.addresses(subj)...)
 	}
 	p.subs.set(p, at)
-	p.tenant.account.Tell(false)
+	p.Tenant.Account.Tell(false)
 }
 
 // unsubscribe stops the stream from receiving messages.
@@ -237,7 +298,7 @@ func (p *Partition) resubscribe() {
 	p.directGets.mu.Lock()
 	p.directGets.stopped = false
 	p.directGets.mu.Unlock()
-	p.subscribe(p.assignment.Load().Config.Subjects)
+	p.subscribe(p.Assignment().Config.Subjects)
 	p.directGets.updateSubs()
 }
 
@@ -247,7 +308,7 @@ func (t *ingestSubs) set(p *Partition, subjects []string) {
 	if t.stopped {
 		subjects = nil
 	}
-	account, old := p.tenant.account, t.subs
+	account, old := p.Tenant.Account, t.subs
 	t.subs = nil
 	for _, subj := range subjects {
 		if i := slices.IndexFunc(old, func(sub *sublist.Sub) bool { return sub.Subject() == subj }); i >= 0 {
@@ -275,14 +336,14 @@ func (p *Partition) serve(c *jsapi.StreamConfig) {
 	p.enqueue(nil, op{run: func() { p.leader.startSources(c) }, refuse: func(*jsapi.Error) {}})
 }
 
-func (p *Partition) now() int64 { return p.engine.clock.Now() }
+func (p *Partition) now() int64 { return p.env.Clock.Now() }
 
 // republish publishes stored messages again, as configured.
 func (l *leader) republish(out *stream.Outcome) {
 	for i := range out.Republish {
 		r := &out.Republish[i]
 		h := wire.OpenHeader(l.p.out.scratch[:0], r.Message.Header, nil)
-		h = appendField(h, jsapi.HdrStream, l.p.name)
+		h = appendField(h, jsapi.HdrStream, l.p.Name)
 		h = appendField(h, jsapi.HdrSubject, r.Message.Subject)
 		h = appendField(h, jsapi.HdrSeq, strconv.FormatUint(r.Message.Seq, 10))
 		h = appendField(h, jsapi.HdrTimeStamp, time.Unix(0, r.Message.Time).UTC().Format(time.RFC3339Nano))
@@ -299,8 +360,8 @@ func (l *leader) republish(out *stream.Outcome) {
 
 func (out *outbox) setPrefix() {
 	out.prefix = append(out.prefix[:0], `{"stream":"`...)
-	out.prefix = append(out.prefix, out.p.name...)
-	if d := out.p.engine.o.Domain; d != "" {
+	out.prefix = append(out.prefix, out.p.Name...)
+	if d := out.p.env.Domain; d != "" {
 		out.prefix = append(append(out.prefix, `","domain":"`...), d...)
 	}
 	out.prefix = append(out.prefix, `","seq":`...)

@@ -31,8 +31,8 @@ func (a *Assignment) ContinuesFrom(have *Assignment, self consensus.Node) bool {
 	return !a.Deleted && a.Rescue != nil && mine != nil && old != nil && *old != *mine && slices.Contains(a.Rescue.Was, *old) && slices.Contains(a.InitialVoters, *mine)
 }
 
-// applyTo makes a replica continue with the new members. Its last checkpoint may be from before the rescue.
-func (r *Rescue) applyTo(saved *consensus.Saved, self consensus.Node) {
+// applyRescue makes a replica continue with the new members. Its last checkpoint may be from before the rescue.
+func applyRescue(r *Rescue, saved *consensus.Saved, self consensus.Node) {
 	if r == nil {
 		return
 	}
@@ -50,99 +50,49 @@ func (r *Rescue) applyTo(saved *consensus.Saved, self consensus.Node) {
 const (
 	rescuePoll  = time.Second
 	rescueAfter = 5 * time.Second // a server that was removed may be restarting, and still have the stream
-	termsApart  = 1 << 20
 )
 
-// IsGone reports whether a server was removed and is down.
-func (g *Group) IsGone(server consensus.Node) bool {
-	return g.IsRemoved(server) && !g.engine.up(server)
+// termsApart is how far the first term after a rescue is ahead of the last known one.
+const termsApart = 1 << 20
+
+// Losses decides what follows when servers are lost for good.
+type Losses struct {
+	g      *Group
+	warned map[consensus.Node]time.Time // when the operator was told about a server's streams; guarded by g.mu
 }
 
-// rescueStreams makes streams of this server that have lost most of their replicas continue. Any server that has one of
-// them does that.
-func (g *Group) rescueStreams(ctx context.Context) {
-	since := map[*Partition]time.Time{}
-	look := time.NewTicker(rescuePoll)
-	defer look.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-look.C:
-		}
-		for p := range since {
-			if !g.quorumLost(p) {
-				delete(since, p)
-			}
-		}
-		for _, p := range g.followed() {
-			if since[p].IsZero() && g.quorumLost(p) {
-				since[p] = time.Now()
-			}
-		}
-		for p, at := range since {
-			if time.Since(at) < rescueAfter {
-				continue
-			}
-			if next := g.withoutLost(p); next != nil {
-				_ = g.Propose(ctx, &Command{Stream: next}) // it is tried again soon, unless another server was faster
-			}
-			delete(since, p)
-		}
-		if g.leads.Load() {
-			g.restoreReplicaCounts()
-		}
-	}
+// isGone reports whether a server was removed and is down.
+func (ls *Losses) isGone(server consensus.Node) bool {
+	return ls.g.IsRemoved(server) && !ls.g.net.up(server)
 }
 
-// followed are the replicated streams that this server does not lead. If no server was removed, it returns none,
-// because they need no help.
-func (g *Group) followed() (list []*Partition) {
-	g.mu.Lock()
-	removed := len(g.state.Removed) > 0 && g.state.Version >= Version
-	g.mu.Unlock()
-	if !removed {
-		return nil
-	}
-	e := g.engine
-	e.mu.RLock()
-	defer e.mu.RUnlock()
-	for _, p := range e.byID {
-		if !p.leads.Load() && p.log.Load() != nil {
-			list = append(list, p)
-		}
-	}
-	return list
-}
-
-// quorumLost reports whether a stream can never have a leader again.
-func (g *Group) quorumLost(p *Partition) bool {
-	log, servers := p.log.Load(), p.assignment.Load().Locations()
+// QuorumLost reports whether a stream can never have a leader again.
+func (ls *Losses) QuorumLost(a *Assignment, log *consensus.Log) bool {
 	if log.Leader() != 0 {
 		return false
 	}
-	members := log.Status().Members
+	members, servers := log.Status().Members, a.Locations()
 	lost := func(voters []consensus.Node) bool {
 		left := 0
 		for _, n := range voters {
-			left += whether(!g.IsGone(servers[n]))
+			left += whether(!ls.isGone(servers[n]))
 		}
 		return len(voters) > 0 && 2*left <= len(voters)
 	}
 	return lost(members.Voters) || lost(members.Outgoing)
 }
 
-// withoutLost is the next revision of a stream, without the lost replicas; nil if none is left. Replicas without a vote
+// WithoutLost is the next revision of a stream, without the lost replicas; nil if none is left. Replicas without a vote
 // start over with a copy, unless there are no others.
-func (g *Group) withoutLost(p *Partition) *Assignment {
-	old, status := g.Stream(p.id), p.log.Load().Status()
-	if old == nil || old.Deleted || old.Revision != p.assignment.Load().Revision {
+func (ls *Losses) WithoutLost(have *Assignment, log *consensus.Log) *Assignment {
+	old, status := ls.g.Stream(have.ID), log.Status()
+	if old == nil || old.Deleted || old.Revision != have.Revision {
 		return nil
 	}
 	var left []ReplicaRef
 	for _, numbers := range [...][]consensus.Node{slices.Concat(status.Members.Voters, status.Members.Outgoing), status.Members.Learners} {
 		for _, c := range slices.Concat(old.Replicas, old.Leaving) {
-			if slices.Contains(numbers, c.Number) && !g.IsGone(c.Server) {
+			if slices.Contains(numbers, c.Number) && !ls.isGone(c.Server) {
 				left = append(left, c)
 			}
 		}
@@ -163,7 +113,7 @@ func (g *Group) withoutLost(p *Partition) *Assignment {
 		renewed, wanted := ReplicaRef{RandomNode(), c.Server}, slices.Contains(old.Replicas, c)
 		if slices.Contains(left, c) {
 			next.InitialVoters = append(next.InitialVoters, renewed)
-		} else if !wanted || g.IsGone(c.Server) {
+		} else if !wanted || ls.isGone(c.Server) {
 			continue
 		}
 		if wanted {
@@ -183,23 +133,23 @@ func (g *Group) withoutLost(p *Partition) *Assignment {
 
 // restoreReplicaCounts gives streams their full number of replicas as soon as there are servers for them: streams that were
 // rescued, and streams with a replica on a server that was removed before another one could replace it.
-func (g *Group) restoreReplicaCounts() {
-	for _, old := range g.Streams() {
-		lost := g.lostBy(old)
+func (pl *Placer) restoreReplicaCounts() {
+	for _, old := range pl.g.Streams() {
+		lost := pl.lostBy(old)
 		rescued := old.Rescue != nil && old.Move == nil && len(old.Replicas) < old.Config.Replicas
 		if !rescued && (lost == nil || 2*len(lost) >= len(old.Replicas)) { // most are lost: see surviving
 			continue
 		}
-		_, _ = g.Revise(old, func(old *Assignment) (*Assignment, *jsapi.Error) {
-			return g.engine.relocate(old, old.Config, g.lostBy(old)...)
+		_, _ = pl.g.Revise(old, func(old *Assignment) (*Assignment, *jsapi.Error) {
+			return pl.relocate(old, old.Config, pl.lostBy(old)...)
 		}) // it is tried again soon
 	}
 }
 
 // lostBy are the removed servers that should have replicas of a stream.
-func (g *Group) lostBy(a *Assignment) (servers []consensus.Node) {
+func (pl *Placer) lostBy(a *Assignment) (servers []consensus.Node) {
 	for _, c := range a.Replicas {
-		if g.IsRemoved(c.Server) {
+		if pl.g.IsRemoved(c.Server) {
 			servers = append(servers, c.Server)
 		}
 	}
@@ -208,15 +158,15 @@ func (g *Group) lostBy(a *Assignment) (servers []consensus.Node) {
 
 // logRescue logs what is left of a rescued stream, if this server leads it.
 func (p *Partition) logRescue(ctx context.Context) {
-	look := time.NewTicker(rescuePoll / 10)
+	look := time.NewTicker(100 * time.Millisecond)
 	defer look.Stop()
-	for log := p.log.Load(); !p.leads.Load(); {
+	for log := p.Log(); !p.IsLeader(); {
 		select {
 		case <-ctx.Done():
 			return
 		case <-look.C:
 		}
-		if leader := log.Leader(); leader != 0 && p.assignment.Load().Locations()[leader] != p.engine.cluster.self {
+		if leader := log.Leader(); leader != 0 && p.Assignment().Locations()[leader] != p.env.Net.Self {
 			return
 		}
 	}
@@ -225,7 +175,7 @@ func (p *Partition) logRescue(ctx context.Context) {
 		if last.Last > 0 {
 			until = fmt.Sprintf("messages up to sequence %d, of %s", last.Last, time.Unix(0, last.LastTime).UTC().Format(time.RFC3339))
 		}
-		p.engine.log.Warn(fmt.Sprintf("Stream %q of account %q continues without its lost replicas. It has %s; messages that only those replicas had are lost", p.name, p.tenant.account.Name, until))
+		p.env.Log.Warn(fmt.Sprintf("Stream %q of account %q continues without its lost replicas. It has %s; messages that only those replicas had are lost", p.Name, p.Tenant.Account.Name, until))
 	}, func(*jsapi.Error) {})
 }
 
@@ -233,28 +183,28 @@ func (p *Partition) logRescue(ctx context.Context) {
 const confirmWithin = 5 * time.Minute
 
 // ConfirmRemoval reports whether the operator has already been told what is lost with a server.
-func (g *Group) ConfirmRemoval(server consensus.Node) bool {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	told := time.Since(g.warned[server]) < confirmWithin
-	g.warned[server] = time.Now()
+func (ls *Losses) ConfirmRemoval(server consensus.Node) bool {
+	ls.g.mu.Lock()
+	defer ls.g.mu.Unlock()
+	told := time.Since(ls.warned[server]) < confirmWithin
+	ls.warned[server] = time.Now()
 	return told
 }
 
 // RemovalRisk lists the streams that lose replicas or data if a server never comes back; "" if there is none. Streams that no
 // other server has are already lost.
-func (g *Group) RemovalRisk(server consensus.Node) string {
-	if g.engine.up(server) {
+func (ls *Losses) RemovalRisk(server consensus.Node) string {
+	if ls.g.net.up(server) {
 		return "" // they can leave it
 	}
 	var names []string
-	for _, a := range g.Streams() {
+	for _, a := range ls.g.Streams() {
 		all := a.Replicas
 		if a.Move != nil {
 			all = a.Move.From // without a leader, they have not changed yet
 		}
 		has := slices.ContainsFunc(all, func(c ReplicaRef) bool { return c.Server == server })
-		left := slices.DeleteFunc(slices.Clone(all), func(c ReplicaRef) bool { return c.Server == server || g.IsGone(c.Server) })
+		left := slices.DeleteFunc(slices.Clone(all), func(c ReplicaRef) bool { return c.Server == server || ls.isGone(c.Server) })
 		if has && len(left) > 0 && 2*len(left) <= len(all) {
 			names = append(names, a.Account+" > "+a.Config.Name)
 		}
@@ -263,7 +213,7 @@ func (g *Group) RemovalRisk(server consensus.Node) string {
 		return ""
 	}
 	return fmt.Sprintf("without server %s, most replicas of these streams are lost: %s. They can go on with what the others have, and may lose their last messages. To accept that, send the request again within five minutes",
-		g.engine.serverName(server), abbreviate(names))
+		ls.g.net.serverName(server), abbreviate(names))
 }
 
 // abbreviate lists names, up to a limit.
@@ -277,8 +227,8 @@ func abbreviate(names []string) string {
 }
 
 // rescuedFrom are the streams that have continued without a server.
-func (g *Group) rescuedFrom(server consensus.Node) (list []journal.ID) {
-	for _, a := range g.Streams() {
+func (ls *Losses) rescuedFrom(server consensus.Node) (list []journal.ID) {
+	for _, a := range ls.g.Streams() {
 		if a.Rescue != nil && a.ReplicaOn(server) == nil {
 			list = append(list, a.ID)
 		}
@@ -286,28 +236,22 @@ func (g *Group) rescuedFrom(server consensus.Node) (list []journal.ID) {
 	return list
 }
 
-// abandonStreams is called on a server that was considered lost and removed, but has come back: others serve these
+// Abandon is called on a server that was considered lost and removed, but has come back: others serve these
 // streams now.
-func (e *Engine) abandonStreams(lost []journal.ID) {
+func (rc *reconciler) Abandon(lost []journal.ID) {
 	for _, id := range lost {
-		p := e.partition(id)
+		p := rc.env.Partition(id)
 		if p == nil {
 			continue
 		}
-		e.tasks.Go("leave a stream", func(context.Context) {
-			e.changing.Lock()
-			defer e.changing.Unlock()
-			if e.partition(id) != p {
+		rc.tasks.Go("leave a stream", func(context.Context) {
+			rc.changing.Lock()
+			defer rc.changing.Unlock()
+			if rc.env.Partition(id) != p {
 				return
 			}
-			e.closeStream(id)
-			e.log.Error(fmt.Sprintf("Stream %q of account %q is not served by this server, which was removed from the cluster: others have gone on without it. Its messages are kept in %s", p.name, p.tenant.account.Name, e.messagesDir(id)))
+			rc.closeStream(id)
+			rc.log.Error(fmt.Sprintf("Stream %q of account %q is not served by this server, which was removed from the cluster: others have gone on without it. Its messages are kept in %s", p.Name, p.Tenant.Account.Name, MessagesDir(rc.o.Dir, id)))
 		})
 	}
-}
-
-func (e *Engine) partition(id journal.ID) *Partition {
-	e.mu.RLock()
-	defer e.mu.RUnlock()
-	return e.byID[id]
 }

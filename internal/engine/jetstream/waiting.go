@@ -19,22 +19,22 @@ const (
 )
 
 // leaderless returns the reason why no server answers a call that is published to a subject; nil if one does.
-func (t *tenant) leaderless(to *jsapi.Address, subj []byte) *jsapi.Error {
-	g := t.engine.group()
+func (s *Service) leaderless(to *jsapi.Address, subj []byte) *jsapi.Error {
+	g := s.group()
 	if ofStream(to) {
-		if p := t.partition([]byte(to.Stream)); p != nil {
-			if log := p.log.Load(); log != nil && !t.reaches(leaderOf(log, p.assignment.Load().Locations()), p.leads.Load(), subj) {
+		if p := s.Partition([]byte(to.Stream)); p != nil {
+			if log := p.Log(); log != nil && !s.reaches(leaderOf(log, p.Assignment().Locations()), p.IsLeader(), subj) {
 				return jsapi.ErrClusterNotAvail
 			}
 			return nil
 		}
 		if g != nil {
-			if a := g.Lookup(t.account.Name, to.Stream); a != nil {
-				return t.engine.reachable(a)
+			if a := g.Lookup(s.Account.Name, to.Stream); a != nil {
+				return reachable(s.Env.Net, a)
 			}
 		}
 	}
-	if g == nil || g.isMerging() || !t.reaches(g.log.Leader(), g.leads.Load(), subj) {
+	if g == nil || g.isMerging() || !s.reaches(g.Log().Leader(), g.IsLeader(), subj) {
 		return jsapi.ErrClusterNotAvail
 	}
 	return nil
@@ -43,26 +43,26 @@ func (t *tenant) leaderless(to *jsapi.Address, subj []byte) *jsapi.Error {
 // reaches reports whether a leader receives what clients of the account publish to a subject, and answers it. In the
 // first moments of a cluster, the servers may already have a leader, but no route yet that carries the account. A
 // server that was just elected starts to lead when it has applied the whole log.
-func (t *tenant) reaches(server consensus.Node, leads bool, subj []byte) bool {
-	members := t.engine.o.Members
+func (s *Service) reaches(server consensus.Node, leads bool, subj []byte) bool {
+	members := s.Env.Net
 	switch {
-	case server == t.engine.cluster.self:
+	case server == s.Env.Net.Self:
 		return leads
-	case server == 0 || !t.engine.up(server):
+	case server == 0 || !s.Env.Net.up(server):
 		return false
 	case members.Reaches == nil:
 		return true
 	}
 	peers := members.Peers()
 	i := slices.IndexFunc(peers, func(p Peer) bool { return p.Node == server })
-	return i < 0 || peers[i].Cluster != t.engine.clusterName() || // gateways send everything until they know the interest
-		members.Reaches(peers[i].Name, t.account, subj)
+	return i < 0 || peers[i].Cluster != s.Env.Net.clusterName() || // gateways send everything until they know the interest
+		members.Reaches(peers[i].Name, s.Account, subj)
 }
 
 // led reports whether a group has a leader, on a server that is up.
-func (e *Engine) led(log *consensus.Log, servers map[consensus.Node]consensus.Node) bool {
+func (n *Network) led(log *consensus.Log, servers map[consensus.Node]consensus.Node) bool {
 	leader := leaderOf(log, servers)
-	return leader != 0 && e.up(leader)
+	return leader != 0 && n.up(leader)
 }
 
 // leaderOf is the server that leads a group, 0 if there is none.
@@ -75,13 +75,15 @@ func leaderOf(log *consensus.Log, servers map[consensus.Node]consensus.Node) con
 }
 
 // reachable returns the reason why a stream on other servers cannot have a leader; nil if it can.
-func (e *Engine) reachable(a *Assignment) *jsapi.Error {
+func reachable(n *Network, a *Assignment) *jsapi.Error {
 	if a.Aside != "" {
 		return jsapi.ErrStreamOfflineReason.With(a.Aside)
 	}
 	there := 0
 	for _, c := range a.Replicas {
-		there += whether(e.up(c.Server))
+		if n.up(c.Server) {
+			there++
+		}
 	}
 	switch {
 	case there == 0:
@@ -93,25 +95,25 @@ func (e *Engine) reachable(a *Assignment) *jsapi.Error {
 }
 
 // elected reports whether this server will answer a call about the list of streams as soon as it leads.
-func (e *Engine) elected(to *jsapi.Address) bool {
-	g := e.group()
-	return !ofStream(to) && g != nil && g.log.Leader() == e.cluster.self && !g.leads.Load()
+func (s *Service) elected(to *jsapi.Address) bool {
+	g := s.group()
+	return !ofStream(to) && g != nil && g.Log().Leader() == s.Env.Net.Self && !g.IsLeader()
 }
 
 // holdLeaderless keeps a call that no server answers because there is no leader. Only the client's own server does that, and a
 // server that is about to lead. If there is a leader soon, it sends the call again.
-func (t *tenant) holdLeaderless(to *jsapi.Address, m *wire.Msg, b *sublist.Batch) bool {
-	if _, server := b.Origin.(sublist.PeerSink); server && !t.engine.elected(to) || len(m.Reply) == 0 || to.Call == jsapi.ConsumerNext || to.Call == jsapi.DirectGet {
+func (s *Service) holdLeaderless(to *jsapi.Address, m *wire.Msg, b *sublist.Batch) bool {
+	if _, server := b.Origin.(sublist.PeerSink); server && !s.elected(to) || len(m.Reply) == 0 || to.Call == jsapi.ConsumerNext || to.Call == jsapi.DirectGet {
 		return false
 	}
-	if forSystem[to.Call] && !t.account.IsSystem || t.leaderless(to, m.Subject) == nil {
+	if forSystem[to.Call] && !s.Account.IsSystem || s.leaderless(to, m.Subject) == nil {
 		return false
 	}
 	who := b.Origin
-	return t.client.Take(func(m *local.Msg) {
-		r := &request{tenant: t, to: to, who: who, msg: m}
+	return s.Client.Take(func(m *local.Msg) {
+		r := &request{svc: s, to: to, who: who, msg: m}
 		r.again = r.start
-		if !t.admit() {
+		if !s.admit() {
 			r.fail(jsapi.ErrClusterNotAvail)
 			return
 		}
@@ -125,8 +127,8 @@ func (r *request) awaitLeader(ctx context.Context) {
 	look := time.NewTicker(leaderLook)
 	defer look.Stop()
 	for {
-		why := r.tenant.leaderless(r.to, []byte(r.msg.Subject))
-		if why == nil && r.tenant.answers(r.to) {
+		why := r.svc.leaderless(r.to, []byte(r.msg.Subject))
+		if why == nil && r.svc.answers(r.to) {
 			r.start()
 			return
 		}

@@ -117,3 +117,11 @@ func Nanos(t time.Time) int64 {
 // Later returns at plus d, both in nanoseconds, or the largest value if the sum does not fit: people write the largest
 // number for "never".
 func Later(at int64, d time.Duration) int64 { return at + min(int64(d), math.MaxInt64-max(0, at)) }
+
+// TimeOf converts a time in ns since 1970 to the form of the API; 0 is none.
+func TimeOf(at int64) time.Time {
+	if at == 0 {
+		return time.Time{}
+	}
+	return time.Unix(0, at).UTC()
+}

@@ -1,0 +1,70 @@
+package jetstream
+
+import (
+	"slices"
+	"time"
+
+	"dunlin/internal/engine/consensus"
+	"dunlin/internal/engine/journal"
+)
+
+// joinCluster makes the engine decide together with other servers.
+func (e *Engine) joinCluster() error {
+	if e.o.Domain != "" {
+		if err := e.loadNeighbour(); err != nil {
+			return err
+		}
+	}
+	votes, err := consensus.OpenVotes(e.o.FS, e.o.Dir, e.journal)
+	if err != nil {
+		return err
+	}
+	host := &reconciler{Engine: e, Locker: e.changing, unopened: map[journal.ID]*Partition{}}
+	m, err := OpenMember(MemberOptions{FS: e.o.FS, Dir: e.o.Dir, Log: e.log, Tasks: e.tasks, Catalog: e.catalog, Quota: e.env.Quota, Host: host}, e.o.Members)
+	if err != nil {
+		return err
+	}
+	n := NewNetwork(NetworkOptions{Members: e.o.Members, Self: m.Node(), Name: e.o.Server, Journal: e.journal, Votes: votes, Tasks: e.tasks, Log: e.log, NameOf: m.NameOf})
+	e.member = m
+	e.env.Join(n, m)
+	e.api.Join(m)
+	Serve(n, "behind", e.behind)
+	e.tasks.Go("rebalance", (&rebalancer{Engine: e, since: map[consensus.Node]time.Time{}, transfers: map[*Partition]leaderTransfer{}}).run)
+	return m.Start(n)
+}
+
+// Receive handles a frame from another server. It returns an error if the frame is invalid.
+func (e *Engine) Receive(frame []byte) error { return e.env.Net.Receive(frame) }
+
+// Up reports that another server is up.
+func (e *Engine) Up(node consensus.Node) { e.env.Net.Groups.Up(node) }
+
+// Down reports that another server is down.
+func (e *Engine) Down(node consensus.Node) { e.env.Net.Groups.Down(node) }
+
+// Self describes this server to the others.
+func (e *Engine) Self() Peer {
+	p := e.member.identity()
+	p.Streams = e.env.Count()
+	p.Free, p.FreeMemory = e.unreserved()
+	return p
+}
+
+// HandOver makes other servers lead what this one leads, so that clients do not have to wait for elections when it
+// ends. The server continues to run.
+func (e *Engine) HandOver() {
+	g := e.member.group()
+	if g != nil && g.IsLeader() {
+		g.Log().HandOver()
+	}
+	var leading []*Partition
+	for _, p := range e.env.Select(func(p *Partition) bool { return p.IsLeader() && p.Log() != nil && !p.Tenant.Closing.Load() }) {
+		if p.HandOver() {
+			leading = append(leading, p)
+		}
+	}
+	leads := func() bool { return g != nil && g.IsLeader() || slices.ContainsFunc(leading, (*Partition).IsLeader) }
+	for until := time.Now().Add(handOverMax); leads() && e.Others() > 0 && time.Now().Before(until); {
+		time.Sleep(handOverLook)
+	}
+}
