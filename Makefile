@@ -19,7 +19,8 @@ export CGO_ENABLED := 0
 export GOFLAGS += -trimpath
 
 # The packages of the server, the slowest first. Their tests mostly wait, so the others can run in the meantime.
-PACKAGES := ./server ./cmd/dunlin ./internal/engine/jetstream ./internal/peer/mqtt ./internal/peer/leafnode ./internal/peer/conn \
+PACKAGES := ./server ./cmd/dunlin ./internal/engine/partition ./internal/engine/jetstream ./internal/engine/metagroup \
+  ./internal/peer/mqtt ./internal/peer/leafnode ./internal/peer/conn \
   ./internal/... ./servertest
 # Tests that wait need no core, so more of them run at once than there are cores. Collecting garbage less often
 # saves time in the linker and in the simulations.
@@ -102,7 +103,7 @@ test-net: ## clusters whose servers are killed, frozen and cut off, supercluster
 
 simulate: ## three servers with a stream over SIMTIME (24h) of simulated time, which takes a minute or two: power failures, partitions, wrong clocks (new seeds; SIMSEED=… repeats a run); clusters that meet under such faults; and leaf nodes with failing links
 	$(GO) test -run '^TestSimulated$$' -count 1 -timeout 0 -v ./internal/engine/jetstream -args -simulate $(SIMTIME) -simulate.first $(SIMSEED)
-	$(GO) test -run '^TestGroupsMeetUnderFaults$$' -count 1 -timeout 0 ./internal/engine/jetstream -args -merging.seeds 10
+	$(GO) test -run '^TestGroupsMeetUnderFaults$$' -count 1 -timeout 0 ./internal/engine/metagroup -args -merging.seeds 10
 	$(GO) test -run '^TestWorlds$$' -count 1 -timeout 0 ./internal/peer/leafnode -args -worlds 1000 -worlds.first $(SIMSEED)
 
 differ: ## random requests to streams and configurations, played with Dunlin and a real nats-server for DIFFERTIME (3m) with new seeds; any difference is shown with its seed

@@ -4,7 +4,7 @@
 // Owns: the rules of placement: clusters, tags, space, servers that are up ([Choose]), and the order of additions,
 // promotions and removals ([Next]).
 //
-// Does not own: which servers and streams exist (the meta group of engine/jetstream), membership changes in Raft
+// Does not own: which servers and streams exist (core/meta), membership changes in Raft
 // (engine/consensus), the form of the API (proto/jsapi).
 //
 // Concurrency: none. The functions depend only on their arguments and do not change them.

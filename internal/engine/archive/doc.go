@@ -1,7 +1,7 @@
 // Package archive reads and writes streams in the file formats of nats-server's backups.
 //
 // Owns: the two formats, and the state of consumers in them. Does not own: how an archive is transferred, and what
-// happens to a stream after it was read (engine/jetstream).
+// happens to a stream after it was read (engine/streamapi).
 //
 // # Formats
 //

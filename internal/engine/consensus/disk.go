@@ -1,10 +1,13 @@
 package consensus
 
-import "dunlin/internal/engine/journal"
+import (
+	"dunlin/internal/base/raftid"
+	"dunlin/internal/engine/journal"
+)
 
 // Node is the number of a replica in its group, or of a server. A replica's number is never reused, not even by a
 // server that has lost its data.
-type Node uint64
+type Node = raftid.Node
 
 // Entry is a command with its position. Entries without a body belong to Raft itself.
 type Entry struct {

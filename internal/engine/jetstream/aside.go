@@ -8,11 +8,12 @@ import (
 	"hash/fnv"
 	"io/fs"
 	"path/filepath"
-	"slices"
 	"time"
 
-	"dunlin/internal/engine/consensus"
+	"dunlin/internal/core/meta"
+	"dunlin/internal/engine/catalog"
 	"dunlin/internal/engine/journal"
+	"dunlin/internal/engine/metagroup"
 	"dunlin/internal/engine/replica"
 	"dunlin/internal/proto/jsapi"
 )
@@ -25,7 +26,7 @@ const enterMax = 10 * time.Second
 
 // registerOwn adds the streams that this server had before it belonged to the group to the roster. A stream is set aside
 // if another one has its number, name or subjects.
-func (rc *reconciler) registerOwn(ctx context.Context, g *Group) error {
+func (rc *reconciler) registerOwn(ctx context.Context, g *metagroup.Group) error {
 	if rc.member.WasRemoved() || g.IsRemoved(rc.env.Net.Self) {
 		return nil
 	}
@@ -41,27 +42,27 @@ func (rc *reconciler) registerOwn(ctx context.Context, g *Group) error {
 }
 
 // registerStream adds one such stream to the roster.
-func (rc *reconciler) registerStream(ctx context.Context, g *Group, own *Assignment) error {
-	if own.Aside == AsideCopied {
+func (rc *reconciler) registerStream(ctx context.Context, g *metagroup.Group, own *meta.Assignment) error {
+	if own.Aside == meta.AsideCopied {
 		return rc.changeUnlisted(own, rc.renumber)
 	}
 	mine := *own
-	mine.Replicas, mine.Aside = []ReplicaRef{{RandomNode(), rc.env.Net.Self}}, ""
-	err := g.Propose(ctx, &Command{Stream: &mine})
+	mine.Replicas, mine.Aside = []meta.ReplicaRef{{Number: metagroup.RandomNode(), Server: rc.env.Net.Self}}, ""
+	err := g.Propose(ctx, &meta.Command{Stream: &mine})
 	switch {
-	case errors.Is(err, ErrDeleted) && g.Stream(own.ID) == nil: // the cluster has deleted another copy of it
+	case errors.Is(err, meta.ErrDeleted) && g.Stream(own.ID) == nil: // the cluster has deleted another copy of it
 		return rc.changeUnlisted(own, rc.renumber)
 	case !errors.Is(err, jsapi.ErrStreamNameExist) && !errors.Is(err, jsapi.ErrStreamSubjectOverlap):
 		return err
 	case g.Upgraded():
-		return g.Propose(ctx, &Command{Import: &Import{Streams: []*Assignment{&mine}}})
+		return g.Propose(ctx, &meta.Command{Import: &meta.Import{Streams: []*meta.Assignment{&mine}}})
 	}
 	mine.Replicas, mine.Aside = nil, err.Error() // the roster will list it once all servers run this version
-	return rc.changeUnlisted(own, func(*Assignment) error { return rc.setAside(&mine) })
+	return rc.changeUnlisted(own, func(*meta.Assignment) error { return rc.setAside(&mine) })
 }
 
 // changeUnlisted calls change while it holds changing, unless the entry has been replaced in the catalog.
-func (rc *reconciler) changeUnlisted(own *Assignment, change func(*Assignment) error) error {
+func (rc *reconciler) changeUnlisted(own *meta.Assignment, change func(*meta.Assignment) error) error {
 	rc.changing.Lock()
 	defer rc.changing.Unlock()
 	if rc.catalog.Get(own.ID) != own {
@@ -71,42 +72,11 @@ func (rc *reconciler) changeUnlisted(own *Assignment, change func(*Assignment) e
 }
 
 // setAside keeps a stream's data, but no longer serves it. The caller holds changing.
-func (rc *reconciler) setAside(want *Assignment) error {
+func (rc *reconciler) setAside(want *meta.Assignment) error {
 	rc.closeStream(want.ID)
 	rc.log.Error(fmt.Sprintf("Stream %q of account %q is kept on this server, and not served: %s. Its files are in %s. Change or delete the other stream to use this one again",
-		want.Config.Name, want.Account, want.Aside, MessagesDir(rc.o.Dir, want.ID)))
-	return rc.catalog.Put(rc.member.group().Stamp(*want))
-}
-
-// AsideCopied is the reason why a stream is set aside while it gets another number.
-const AsideCopied = "the cluster has another copy of it"
-
-// origin returns the replicas with which a stream's history began.
-func (a *Assignment) origin() []ReplicaRef {
-	if a.InitialVoters != nil {
-		return a.InitialVoters
-	}
-	return a.Replicas
-}
-
-// IsUnrelatedTo reports whether the roster's entry for a number says nothing about the files that this server has under that
-// number: a store directory was copied, or a rescue has lost the order that placed them here. tracked means that the
-// roster lists former replicas of this server until it has removed them.
-func (a *Assignment) IsUnrelatedTo(listed *Assignment, self consensus.Node, tracked bool) bool {
-	switch {
-	case a.Deleted:
-		return false
-	case a.Aside == AsideCopied:
-		return true
-	case listed == nil || listed.Revision < a.Revision:
-		return false
-	case a.Replicas == nil: // it is from before this server belonged to a cluster
-		return len(listed.origin()) != 1 || listed.origin()[0].Server != self
-	case !tracked && slices.Equal(a.origin(), listed.origin()):
-		return false
-	}
-	mine := a.ReplicaOn(self)
-	return !listed.ContinuesFrom(a, self) && (mine == nil || !slices.Contains(slices.Concat(listed.Replicas, listed.Leaving, listed.Left), *mine))
+		want.Config.Name, want.Account, want.Aside, catalog.MessagesDir(rc.o.Dir, want.ID)))
+	return rc.catalog.Put(rc.member.Group().Stamp(*want))
 }
 
 // renumber turns a local copy into a stream of its own, with one replica and another number. registerOwn then adds it to
@@ -115,13 +85,13 @@ func (a *Assignment) IsUnrelatedTo(listed *Assignment, self consensus.Node, trac
 //  1. The catalog marks the stream, so that it is not served after a restart.
 //  2. Its files are completed from the log, and its folder is renamed.
 //  3. The catalog gets the new entry, and loses the old one.
-func (rc *reconciler) renumber(have *Assignment) error {
+func (rc *reconciler) renumber(have *meta.Assignment) error {
 	config := *have.Config
 	config.Replicas = 1
 	if have.InitialVoters != nil {
 		config.Storage = jsapi.FileStorage // without a group, a stream in memory would not read its files
 	}
-	next := &Assignment{ID: rc.ownNumber(have), Account: have.Account, Created: have.Created, Config: &config, Aside: "it is a second copy"}
+	next := &meta.Assignment{ID: rc.ownNumber(have), Account: have.Account, Created: have.Created, Config: &config, Aside: "it is a second copy"}
 	err := rc.moveFiles(have, next.ID)
 	if err == nil && rc.catalog.Get(next.ID) == nil {
 		err = rc.catalog.Put(next)
@@ -134,13 +104,13 @@ func (rc *reconciler) renumber(have *Assignment) error {
 		return fmt.Errorf("stream %q of account %q differs from the cluster's copy and cannot be set aside yet; nothing was deleted, and the server will retry: %w", config.Name, have.Account, err)
 	}
 	rc.log.Error(fmt.Sprintf("Stream %q of account %q was set aside as a separate stream, because the cluster knows another copy of it; was this server's store_dir copied? "+
-		"Its files are in %s. It is served when no other stream has its name or subjects: to use it, back up the other stream and delete that", config.Name, have.Account, MessagesDir(rc.o.Dir, next.ID)))
+		"Its files are in %s. It is served when no other stream has its name or subjects: to use it, back up the other stream and delete that", config.Name, have.Account, catalog.MessagesDir(rc.o.Dir, next.ID)))
 	return nil
 }
 
 // ownNumber is the number that renumber gives to a stream. It is the same for every attempt, and differs between copies.
-func (rc *reconciler) ownNumber(have *Assignment) journal.ID {
-	h, mine := fnv.New64a(), ReplicaRef{Server: rc.env.Net.Self}
+func (rc *reconciler) ownNumber(have *meta.Assignment) journal.ID {
+	h, mine := fnv.New64a(), meta.ReplicaRef{Server: rc.env.Net.Self}
 	if listed := have.ReplicaOn(mine.Server); listed != nil {
 		mine = *listed
 	}
@@ -150,15 +120,15 @@ func (rc *reconciler) ownNumber(have *Assignment) journal.ID {
 }
 
 // moveFiles takes the first two steps of renumber.
-func (rc *reconciler) moveFiles(have *Assignment, to journal.ID) error {
-	if have.Aside != AsideCopied {
+func (rc *reconciler) moveFiles(have *meta.Assignment, to journal.ID) error {
+	if have.Aside != meta.AsideCopied {
 		marked := *have
-		marked.Aside = AsideCopied
+		marked.Aside = meta.AsideCopied
 		if err := rc.catalog.Put(&marked); err != nil {
 			return err
 		}
 	}
-	dir := MessagesDir(rc.o.Dir, to)
+	dir := catalog.MessagesDir(rc.o.Dir, to)
 	_, err := rc.o.FS.List(dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		err = rc.closeAfter(have, func(r *replica.Replica) error {
@@ -168,7 +138,7 @@ func (rc *reconciler) moveFiles(have *Assignment, to journal.ID) error {
 			return r.Flush()
 		})
 		if err == nil {
-			err = rc.o.FS.Rename(MessagesDir(rc.o.Dir, have.ID), dir)
+			err = rc.o.FS.Rename(catalog.MessagesDir(rc.o.Dir, have.ID), dir)
 		}
 	}
 	if err != nil {

@@ -12,6 +12,8 @@ import (
 	"dunlin/internal/base/disk"
 	"dunlin/internal/base/task"
 	"dunlin/internal/base/vault"
+	"dunlin/internal/core/meta"
+	"dunlin/internal/engine/catalog"
 	"dunlin/internal/engine/journal"
 	"dunlin/internal/engine/replica"
 	"dunlin/internal/engine/store"
@@ -85,7 +87,7 @@ func Check(ctx context.Context, fsys disk.FS, dir string, keys vault.Keys, repai
 	for _, d := range report.Damage {
 		c.result.Journal = append(c.result.Journal, d.String())
 	}
-	entries, err := openCatalog(c.fs, dir, j)
+	entries, err := catalog.Open(c.fs, dir, j)
 	if err != nil {
 		return nil, err
 	}
@@ -109,15 +111,15 @@ type checker struct {
 	all      int64
 }
 
-func (c *checker) streams(ctx context.Context, entries *Catalog) error {
-	list := entries.Select(func(a *Assignment) bool { return !a.Deleted && a.Config.Storage == jsapi.FileStorage })
+func (c *checker) streams(ctx context.Context, entries *catalog.Catalog) error {
+	list := entries.Select(func(a *meta.Assignment) bool { return !a.Deleted && a.Config.Storage == jsapi.FileStorage })
 	for _, a := range list {
-		files, _ := c.fs.List(MessagesDir(c.dir, a.ID)) // opening the stream reports the problem
+		files, _ := c.fs.List(catalog.MessagesDir(c.dir, a.ID)) // opening the stream reports the problem
 		for _, f := range files {
 			c.all += f.Size
 		}
 	}
-	slices.SortFunc(list, func(a, b *Assignment) int {
+	slices.SortFunc(list, func(a, b *meta.Assignment) int {
 		return cmp.Or(cmp.Compare(a.Account, b.Account), cmp.Compare(a.Config.Name, b.Config.Name))
 	})
 	for _, e := range list {
@@ -134,7 +136,7 @@ func (c *checker) streams(ctx context.Context, entries *Catalog) error {
 }
 
 // repair lets a stream continue without its damaged parts, and checks it again.
-func (c *checker) repair(ctx context.Context, a *Assignment, found CheckedStream) (CheckedStream, error) {
+func (c *checker) repair(ctx context.Context, a *meta.Assignment, found CheckedStream) (CheckedStream, error) {
 	var older *journal.Journal
 	if a.InitialVoters == nil {
 		tasks := task.NewGroup("repair")
@@ -145,7 +147,7 @@ func (c *checker) repair(ctx context.Context, a *Assignment, found CheckedStream
 		}
 		defer older.Close()
 	}
-	options := replica.Options{ID: a.ID, Name: a.Config.Name, Config: a.Config, FS: c.real, Dir: MessagesDir(c.dir, a.ID), Journal: c.journal}
+	options := replica.Options{ID: a.ID, Name: a.Config.Name, Config: a.Config, FS: c.real, Dir: catalog.MessagesDir(c.dir, a.ID), Journal: c.journal}
 	done, err := replica.Repair(ctx, options, a.InitialVoters != nil, older, func(int64) {})
 	if ctx.Err() != nil || err == nil && len(done.Losses) == 0 && done.Gap == nil {
 		return found, ctx.Err()
@@ -189,15 +191,15 @@ func lost(l *store.Loss) string {
 	return fmt.Sprintf("%d of the messages %d to %d are lost; they were damaged in %s", l.Msgs, l.First, l.Last, file)
 }
 
-func (c *checker) stream(ctx context.Context, a *Assignment) (CheckedStream, error) {
+func (c *checker) stream(ctx context.Context, a *meta.Assignment) (CheckedStream, error) {
 	found := CheckedStream{Account: a.Account, Name: a.Config.Name, ID: fmt.Sprintf("%016x", uint64(a.ID)), Replicas: max(1, len(a.Replicas))}
-	st, saved, err := store.Open(store.Options{FS: c.fs, Dir: MessagesDir(c.dir, a.ID)})
+	st, saved, err := store.Open(store.Options{FS: c.fs, Dir: catalog.MessagesDir(c.dir, a.ID)})
 	if err != nil {
 		found.Damage = append(found.Damage, err.Error())
 		return found, nil
 	}
 	defer st.Close()
-	if found.Aside, err = store.Aside(c.fs, MessagesDir(c.dir, a.ID)); err != nil {
+	if found.Aside, err = store.Aside(c.fs, catalog.MessagesDir(c.dir, a.ID)); err != nil {
 		return found, err
 	}
 	state := st.State()

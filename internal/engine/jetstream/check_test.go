@@ -10,21 +10,22 @@ import (
 	"dunlin/internal/base/vault"
 	"dunlin/internal/engine/jetstream"
 	"dunlin/internal/proto/jsapi"
+	"dunlin/internal/testkit/streamtest"
 )
 
 // TestCheck checks an intact folder, encrypted or not, and finds a changed byte in it.
 func TestCheck(t *testing.T) {
 	for _, keys := range []vault.Keys{{}, {Now: "secret"}} {
 		fs := disk.NewMem()
-		w := start(t, fs, func(o *jetstream.Options) { o.Keys = keys })
+		w := streamtest.Start(t, fs, func(o *jetstream.Options) { o.Keys = keys })
 		for _, name := range []string{"ONE", "TWO"} {
-			w.api("STREAM.CREATE."+name, fmt.Sprintf(`{"name":%q,"subjects":["%s"]}`, name, name), nil)
+			w.Api("STREAM.CREATE."+name, fmt.Sprintf(`{"name":%q,"subjects":["%s"]}`, name, name), nil)
 			for range 500 {
-				w.publish(name, "A: b", strings.Repeat("x", 1000))
+				w.Publish(name, "A: b", strings.Repeat("x", 1000))
 			}
-			w.api("STREAM.MSG.DELETE."+name, `{"seq":7}`, nil)
+			w.Api("STREAM.MSG.DELETE."+name, `{"seq":7}`, nil)
 		}
-		w.stop()
+		w.Stop()
 		check := func() *jetstream.Checked {
 			t.Helper()
 			before := fs.Changes()
@@ -58,17 +59,17 @@ func TestCheck(t *testing.T) {
 func TestRepair(t *testing.T) {
 	for _, keys := range []vault.Keys{{}, {Now: "secret"}} {
 		fs := disk.NewMem()
-		run := func() *world {
-			return start(t, fs, func(o *jetstream.Options) { o.Keys = keys })
+		run := func() *streamtest.Server {
+			return streamtest.Start(t, fs, func(o *jetstream.Options) { o.Keys = keys })
 		}
 		w := run()
-		w.api("STREAM.CREATE.ONE", `{"name":"ONE","subjects":["ONE"],"retention":"workqueue"}`, nil)
-		w.api("CONSUMER.DURABLE.CREATE.ONE.c", `{"stream_name":"ONE","config":{"durable_name":"c","ack_policy":"explicit"}}`, nil)
+		w.Api("STREAM.CREATE.ONE", `{"name":"ONE","subjects":["ONE"],"retention":"workqueue"}`, nil)
+		w.Api("CONSUMER.DURABLE.CREATE.ONE.c", `{"stream_name":"ONE","config":{"durable_name":"c","ack_policy":"explicit"}}`, nil)
 		for range 500 {
-			w.publish("ONE", "A: b", strings.Repeat("x", 1000))
+			w.Publish("ONE", "A: b", strings.Repeat("x", 1000))
 		}
-		w.api("STREAM.MSG.DELETE.ONE", `{"seq":7}`, nil) // causes a checkpoint
-		w.stop()
+		w.Api("STREAM.MSG.DELETE.ONE", `{"seq":7}`, nil) // causes a checkpoint
+		w.Stop()
 		check := func(repair bool) jetstream.CheckedStream {
 			t.Helper()
 			found, err := jetstream.Check(t.Context(), fs, "js", keys, repair, func(int64, int64) {})
@@ -93,15 +94,15 @@ func TestRepair(t *testing.T) {
 			t.Errorf("afterwards: %+v", one)
 		}
 		w = run()
-		w.publish("ONE", "", "new")
-		if s := w.info("ONE").State; s.Msgs != 499 || s.LastSeq != 501 || s.NumDeleted != 2 {
+		w.Publish("ONE", "", "new")
+		if s := w.Info("ONE").State; s.Msgs != 499 || s.LastSeq != 501 || s.NumDeleted != 2 {
 			t.Errorf("after a start: %+v", s)
 		}
 		var c jsapi.ConsumerResponse
-		if w.api("CONSUMER.INFO.ONE.c", "", &c); c.NumPending != 499 {
+		if w.Api("CONSUMER.INFO.ONE.c", "", &c); c.NumPending != 499 {
 			t.Errorf("its consumer: %+v", c)
 		}
-		w.stop()
+		w.Stop()
 	}
 }
 
@@ -122,13 +123,13 @@ func TestRepairJournal(t *testing.T) {
 
 func repairJournal(t *testing.T, size int, want string, count int) {
 	fs := disk.NewMem()
-	w := start(t, fs)
-	w.api("STREAM.CREATE.ONE", `{"name":"ONE","subjects":["ONE"]}`, nil)
+	w := streamtest.Start(t, fs)
+	w.Api("STREAM.CREATE.ONE", `{"name":"ONE","subjects":["ONE"]}`, nil)
 	for n := range 100 {
-		w.publish("ONE", "", fmt.Sprintf("message %03d%s", n, strings.Repeat(" ", size)))
+		w.Publish("ONE", "", fmt.Sprintf("message %03d%s", n, strings.Repeat(" ", size)))
 	}
-	w.stop()
-	eachFile(t, fs, "js/journal", func(file string, content []byte) {
+	w.Stop()
+	streamtest.EachFile(t, fs, "js/journal", func(file string, content []byte) {
 		at := strings.Index(string(content), "message 050")
 		if at < 0 {
 			return
@@ -156,10 +157,10 @@ func repairJournal(t *testing.T, size int, want string, count int) {
 	if one := check(true); len(one.Damage) > 0 || len(one.Repaired) != 1 || one.Messages != uint64(count) || !strings.Contains(one.Repaired[0], want) {
 		t.Errorf("repaired: %+v", one)
 	}
-	w = start(t, fs)
-	defer w.stop()
-	w.publish("ONE", "", "new")
-	list := w.holds("ONE", uint64(count+1))
+	w = streamtest.Start(t, fs)
+	defer w.Stop()
+	w.Publish("ONE", "", "new")
+	list := w.Holds("ONE", uint64(count+1))
 	if !strings.Contains(list[49], "message 049") || !strings.Contains(list[count-1], fmt.Sprintf("%d ONE message 099", count)) || !strings.Contains(list[count], "new") {
 		t.Errorf("the stream has %.50q", list)
 	}

@@ -3,31 +3,13 @@ package jetstream
 import (
 	"context"
 	"fmt"
-	"slices"
 	"time"
 
+	"dunlin/internal/core/meta"
 	"dunlin/internal/engine/consensus"
-	"dunlin/internal/proto/jsapi"
+	"dunlin/internal/engine/peerrpc"
 	"dunlin/internal/proto/sysapi"
 )
-
-// Describe returns the meta group for monitoring.
-func (g *Group) Describe() *sysapi.MetaCluster {
-	m, status := g.member, g.log.Status()
-	c := &sysapi.MetaCluster{
-		Name: m.net.clusterName(), Replicas: without(m.net.peers(status, nil), m.net.Self), ClusterSize: len(status.Members.Voters) + len(status.Members.Learners),
-		Quorum: len(status.Members.Voters)/2 + 1, Pending: int(status.Committed - status.Applied), Leads: g.IsLeader(),
-	}
-	if status.Leader != 0 {
-		c.Leader, c.Peer = m.net.serverName(status.Leader), peerID(status.Leader)
-	}
-	for _, s := range g.Servers() {
-		if !status.Members.Has(s.Node) && s.Node != m.net.Self { // it has been lost but not removed yet, or it is new
-			c.Replicas = append(c.Replicas, &jsapi.PeerInfo{Name: s.Name, Peer: peerID(s.Node), Offline: !m.net.up(s.Node)})
-		}
-	}
-	return c
-}
 
 // Raftz returns the groups of an account that this server takes part in. Without an account, these are the groups of
 // the servers themselves. It returns nil if this server is not in a cluster.
@@ -45,8 +27,8 @@ func (e *Engine) Raftz(account, group string) sysapi.Raftz {
 		}
 		out[account][name] = g
 	}
-	if m, t := e.member.group(), e.env.system(); m != nil && t != nil && (account == "" || account == t.Account.Name) {
-		add(t.Account.Name, "_meta_", e.env.Net.raftGroup(m.Log(), nil))
+	if m, t := e.member.Group(), e.env.SystemTenant(); m != nil && t != nil && (account == "" || account == t.Account.Name) {
+		add(t.Account.Name, "_meta_", e.env.Net.DescribeGroup(m.Log(), nil))
 	}
 	t := e.env.Tenant(account)
 	if t == nil {
@@ -55,47 +37,14 @@ func (e *Engine) Raftz(account, group string) sysapi.Raftz {
 	for _, p := range t.Partitions() {
 		if log := p.Log(); log != nil {
 			a := p.Assignment()
-			g := e.env.Net.raftGroup(log, a.Locations())
+			g := e.env.Net.DescribeGroup(log, a.Locations())
 			if since := p.LedSince(); since > 0 {
 				g.LeaderSince = new(time.Unix(0, since).UTC())
 			}
-			add(account, raftGroup(a.ID, a.Config), g)
+			add(account, peerrpc.GroupName(a.ID, a.Config), g)
 		}
 	}
 	return out
-}
-
-func (n *Network) raftGroup(log *consensus.Log, servers map[consensus.Node]consensus.Node) *sysapi.RaftGroup {
-	status := log.Status()
-	g := &sysapi.RaftGroup{
-		ID: peerID(n.Self), State: sysapi.RaftFollower, Size: len(status.Members.Voters), Quorum: len(status.Members.Voters)/2 + 1,
-		Committed: status.Committed, Applied: status.Applied, Term: status.Term, LastIndex: status.Last, Peers: map[string]sysapi.RaftPeer{},
-	}
-	server := func(replica consensus.Node) consensus.Node {
-		if s, ok := servers[replica]; ok {
-			return s
-		}
-		return replica
-	}
-	if status.Leader != 0 {
-		if g.Leader = peerID(server(status.Leader)); g.Leader == g.ID {
-			g.State = sysapi.RaftLeader
-		}
-	}
-	for _, member := range slices.Concat(status.Members.Voters, status.Members.Learners) {
-		if at := server(member); at != n.Self {
-			g.Peers[peerID(at)] = sysapi.RaftPeer{Name: n.serverName(at), Known: true}
-		}
-	}
-	for _, r := range status.Replicas {
-		if p, ok := g.Peers[peerID(server(r.Replica))]; ok {
-			if p.Match = r.Match; !r.Heard.IsZero() {
-				p.LastSeen = time.Since(r.Heard).String()
-			}
-			g.Peers[peerID(server(r.Replica))] = p
-		}
-	}
-	return g
 }
 
 // behindCall asks, with true, which streams have a replica on the asking server that is not current. The response has
@@ -106,7 +55,7 @@ type behindCall[T any] struct {
 
 // behind lists the streams that this server leads, and whose replica on the given server is not current.
 func (e *Engine) behind(server consensus.Node, _ *behindCall[bool]) (list behindCall[[]string]) {
-	for _, t := range e.env.enabled() {
+	for _, t := range e.env.Enabled() {
 		for _, p := range t.Partitions() {
 			log := p.Log()
 			if log == nil || !p.IsLeader() {
@@ -114,7 +63,7 @@ func (e *Engine) behind(server consensus.Node, _ *behindCall[bool]) (list behind
 			}
 			servers := p.Assignment().Locations()
 			for _, r := range log.Status().Replicas {
-				if servers[r.Replica] == server && !current(r) {
+				if servers[r.Replica] == server && !peerrpc.IsCurrent(r) {
 					list.Behind = append(list.Behind, t.Account.Name+" > "+p.Name)
 				}
 			}
@@ -138,7 +87,7 @@ func (e *Engine) ClusterHealth(metaOnly bool) *sysapi.HealthFault {
 	if e.member.WasRemoved() {
 		return fault("this server was removed from the cluster; start it with an empty store_dir")
 	}
-	g := e.member.group()
+	g := e.member.Group()
 	if g == nil || g.Log().Leader() == 0 {
 		return fault("JetStream has not established contact with a meta leader")
 	}
@@ -150,11 +99,11 @@ func (e *Engine) ClusterHealth(metaOnly bool) *sysapi.HealthFault {
 	if metaOnly {
 		return nil
 	}
-	if why := g.Losses.MissingReplicas(func(a *Assignment) bool { return e.Serves(a.Account) && e.env.Partition(a.ID) == nil }); why != "" {
+	if why := g.Losses.MissingReplicas(func(a *meta.Assignment) bool { return e.Serves(a.Account) && e.env.Partition(a.ID) == nil }); why != "" {
 		return fault("%s", why)
 	}
 	leaders := map[consensus.Node]bool{} // they have to report how far this server is
-	for _, t := range e.env.enabled() {
+	for _, t := range e.env.Enabled() {
 		for _, p := range t.Partitions() {
 			if p.Replicated() && p.Fault() != nil { // its leader only knows that the log is complete
 				return fault("JetStream stream '%s > %s' is not current", t.Account.Name, p.Name)
@@ -171,7 +120,7 @@ func (e *Engine) ClusterHealth(metaOnly bool) *sysapi.HealthFault {
 		}
 	}
 	var behind []string
-	Ask(ctx, e.env.Net, e.env.Net.Others(), behindCall[bool]{true}, func(from consensus.Node, f *behindCall[[]string]) bool {
+	peerrpc.Ask(ctx, e.env.Net, e.env.Net.Others(), behindCall[bool]{true}, func(from consensus.Node, f *behindCall[[]string]) bool {
 		delete(leaders, from)
 		behind = append(behind, f.Behind...)
 		return len(behind) > 0
@@ -180,7 +129,7 @@ func (e *Engine) ClusterHealth(metaOnly bool) *sysapi.HealthFault {
 		return fault("JetStream stream '%s' is not current", behind[0])
 	}
 	for server := range leaders {
-		return fault("server %s leads streams that are here, and does not answer", e.env.Net.serverName(server))
+		return fault("server %s leads streams that are here, and does not answer", e.env.Net.ServerName(server))
 	}
 	return nil
 }

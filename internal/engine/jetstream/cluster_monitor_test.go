@@ -9,38 +9,39 @@ import (
 
 	"dunlin/internal/engine/consensus"
 	"dunlin/internal/proto/sysapi"
+	"dunlin/internal/testkit/streamtest"
 )
 
 // TestHealthAfterARestart: a restarted server is healthy only once it has the same data as the others, so that servers
 // can be restarted one after another.
 func TestHealthAfterARestart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := three(t)
-		f.create(`{"name":"S","subjects":["s"],"num_replicas":3}`)
+		f := streamtest.Three(t)
+		f.Create(`{"name":"S","subjects":["s"],"num_replicas":3}`)
 		time.Sleep(time.Second)
-		for self, w := range f.all() {
-			if fault := w.engine.ClusterHealth(false); fault != nil {
+		for self, w := range f.All() {
+			if fault := w.Engine.ClusterHealth(false); fault != nil {
 				t.Fatalf("server %d: %s", self, fault.Error)
 			}
 		}
-		away := consensus.Node(f.cluster("S").Replicas[0].Name[1] - '0')
-		fs := f.kill(away)
+		away := consensus.Node(f.Cluster("S").Replicas[0].Name[1] - '0')
+		fs := f.Kill(away)
 		for n := range 1500 {
-			f.request("s", fmt.Sprint("message ", n))
+			f.Request("s", fmt.Sprint("message ", n))
 		}
-		f.mu.Lock()
-		f.cut = map[[2]consensus.Node]bool{}
-		for other := range f.servers { // it receives nothing
-			f.cut[[2]consensus.Node{other, away}] = true
+		f.Mu.Lock()
+		f.Cut = map[[2]consensus.Node]bool{}
+		for other := range f.Servers { // it receives nothing
+			f.Cut[[2]consensus.Node{other, away}] = true
 		}
-		f.mu.Unlock()
-		f.start(away, fs)
-		w := f.all()[away]
-		if fault := w.engine.ClusterHealth(true); fault == nil || fault.Error != "JetStream has not established contact with a meta leader" {
+		f.Mu.Unlock()
+		f.Start(away, fs)
+		w := f.All()[away]
+		if fault := w.Engine.ClusterHealth(true); fault == nil || fault.Error != "JetStream has not established contact with a meta leader" {
 			t.Errorf("alone: %+v", fault)
 		}
-		f.heal()
-		healthy := func() bool { return w.engine.ClusterHealth(false) == nil }
+		f.Heal()
+		healthy := func() bool { return w.Engine.ClusterHealth(false) == nil }
 		if healthy() {
 			t.Error("it is healthy before it has heard anything")
 		}
@@ -51,10 +52,10 @@ func TestHealthAfterARestart(t *testing.T) {
 			time.Sleep(100 * time.Millisecond)
 		}
 		if !healthy() {
-			t.Fatalf("it never is: %+v", w.engine.ClusterHealth(false))
+			t.Fatalf("it never is: %+v", w.Engine.ClusterHealth(false))
 		}
 		var now sysapi.Jsz
-		w.engine.Jsz(&sysapi.JszQuery{Accounts: true, Streams: true, Raft: true, Limit: 10}, &now)
+		w.Engine.Jsz(&sysapi.JszQuery{Accounts: true, Streams: true, Raft: true, Limit: 10}, &now)
 		s := now.AccountDetails[0].Streams[0]
 		if s.State.Msgs < 1500-1000 || s.Stopped != "" || s.Cluster.Leader == "" || len(s.Cluster.Replicas) != 2 || !strings.HasPrefix(s.RaftGroup, "S-R3F-") {
 			t.Errorf("%+v with %+v", s, s.Cluster)
@@ -62,7 +63,7 @@ func TestHealthAfterARestart(t *testing.T) {
 		if m := now.Meta; m == nil || m.ClusterSize != 3 || m.Quorum != 2 || len(m.Replicas) != 2 || !strings.HasPrefix(m.Leader, "S") {
 			t.Errorf("%+v", m)
 		}
-		if g := w.engine.Raftz("A", "")["A"][s.RaftGroup]; g == nil || g.Size != 3 || len(g.Peers) != 2 || g.Leader == "" || g.Term == 0 {
+		if g := w.Engine.Raftz("A", "")["A"][s.RaftGroup]; g == nil || g.Size != 3 || len(g.Peers) != 2 || g.Leader == "" || g.Term == 0 {
 			t.Errorf("%+v", g)
 		}
 	})

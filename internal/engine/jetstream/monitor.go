@@ -8,33 +8,10 @@ import (
 	"strings"
 	"time"
 
+	"dunlin/internal/engine/partition"
 	"dunlin/internal/proto/jsapi"
 	"dunlin/internal/proto/sysapi"
 )
-
-// enabled are the accounts that may have streams, by name.
-func (e *Env) enabled() (list []*Tenant) {
-	e.mu.RLock()
-	defer e.mu.RUnlock()
-	for _, t := range e.tenants {
-		if t.Limits() != nil {
-			list = append(list, t)
-		}
-	}
-	slices.SortFunc(list, func(a, b *Tenant) int { return strings.Compare(a.Account.Name, b.Account.Name) })
-	return list
-}
-
-// Has reports whether this server has a stream, or a replica of it.
-func (e *Engine) Has(account, stream string) bool { return e.Partition(account, stream) != nil }
-
-// Partition returns this server's replica of a stream, or nil.
-func (e *Engine) Partition(account, stream string) *Partition {
-	if t := e.env.Tenant(account); t != nil {
-		return t.Partition([]byte(stream))
-	}
-	return nil
-}
 
 // Last is the sequence of a stream's newest message, 0 if there has been none. Only a stream without other replicas
 // knows it without asking; for others, ok is false.
@@ -55,7 +32,7 @@ func (e *Engine) Varz() sysapi.JetStreamVarz {
 
 // Leads counts the replicated streams that this server leads, and the streams whose only replica is here.
 func (e *Engine) Leads() (replicated, single int) {
-	for _, t := range e.env.enabled() {
+	for _, t := range e.env.Enabled() {
 		for _, p := range t.Partitions() {
 			if p.Log() == nil || len(p.Assignment().Replicas) == 1 {
 				single++
@@ -73,7 +50,7 @@ const syncDefault = 2 * time.Minute
 
 // Jsz returns the content of /jsz. It only asks the streams themselves for details.
 func (e *Engine) Jsz(q *sysapi.JszQuery, into *sysapi.Jsz) {
-	l, all := e.env.Quota.Limits(), e.env.enabled()
+	l, all := e.env.Quota.Limits(), e.env.Enabled()
 	into.Config = sysapi.JetStreamConfig{
 		MaxMemory: max(0, l.MaxMemory), MaxStorage: max(0, e.env.Quota.MaxStorage()), StoreDir: e.o.Dir, SyncInterval: cmp.Or(e.o.SyncInterval, syncDefault), SyncAlways: e.o.SyncInterval == 0,
 		Domain: e.o.Domain, CompressOK: true, Strict: e.o.Strict,
@@ -83,7 +60,7 @@ func (e *Engine) Jsz(q *sysapi.JszQuery, into *sysapi.Jsz) {
 	}
 	into.API.Level, into.NumAccounts, into.Total = jsapi.APILevel, len(all), len(all)
 	for _, t := range all {
-		u := t.usage()
+		u := t.TotalUsage()
 		into.Memory += u.Memory
 		into.Storage += u.Storage
 		into.ReservedMemory += u.ReservedMemory
@@ -101,7 +78,7 @@ func (e *Engine) Jsz(q *sysapi.JszQuery, into *sysapi.Jsz) {
 			}
 			if log := p.Log(); log != nil {
 				into.HAAssets++
-				if !e.env.Net.led(log, p.Assignment().Locations()) {
+				if !e.env.Net.HasLeader(log, p.Assignment().Locations()) {
 					into.Leaderless++
 				}
 			}
@@ -112,7 +89,7 @@ func (e *Engine) Jsz(q *sysapi.JszQuery, into *sysapi.Jsz) {
 		}
 	}
 	into.LeaderChanges = e.env.TakenOver.Load()
-	if g := e.member.group(); g != nil {
+	if g := e.member.Group(); g != nil {
 		into.Meta = g.Describe()
 		into.HAAssets++
 	}
@@ -130,8 +107,8 @@ func (e *Engine) Jsz(q *sysapi.JszQuery, into *sysapi.Jsz) {
 
 // choose returns the accounts whose details were requested. An account that does not exist changes nothing, as with
 // nats-server.
-func choose(all []*Tenant, q *sysapi.JszQuery) []*Tenant {
-	if i := slices.IndexFunc(all, func(t *Tenant) bool { return t.Account.Name == q.Account }); i >= 0 {
+func choose(all []*partition.Tenant, q *sysapi.JszQuery) []*partition.Tenant {
+	if i := slices.IndexFunc(all, func(t *partition.Tenant) bool { return t.Account.Name == q.Account }); i >= 0 {
 		return all[i : i+1]
 	}
 	if !q.Accounts {
@@ -142,8 +119,8 @@ func choose(all []*Tenant, q *sysapi.JszQuery) []*Tenant {
 }
 
 // accountDetail describes an account, and at most the given number of its streams.
-func (e *Engine) accountDetail(t *Tenant, q *sysapi.JszQuery, most int) *sysapi.JszAccount {
-	u := t.usage()
+func (e *Engine) accountDetail(t *partition.Tenant, q *sysapi.JszQuery, most int) *sysapi.JszAccount {
+	u := t.TotalUsage()
 	a := &sysapi.JszAccount{Name: t.Account.Name, ID: t.Account.Name, JetStreamStats: sysapi.JetStreamStats{
 		Memory: u.Memory, Storage: u.Storage,
 		// Like nats-server, this shows the account's limits, and the largest number if there is no limit.
@@ -154,7 +131,7 @@ func (e *Engine) accountDetail(t *Tenant, q *sysapi.JszQuery, most int) *sysapi.
 		return a
 	}
 	list := t.Partitions()
-	slices.SortFunc(list, func(a, b *Partition) int { return strings.Compare(a.Name, b.Name) })
+	slices.SortFunc(list, func(a, b *partition.Partition) int { return strings.Compare(a.Name, b.Name) })
 	for _, p := range list {
 		if len(a.Streams) >= most {
 			break
@@ -176,47 +153,6 @@ func (e *Engine) accountDetail(t *Tenant, q *sysapi.JszQuery, most int) *sysapi.
 		a.Streams = append(a.Streams, d)
 	}
 	return a
-}
-
-// Detail returns the state of a stream. It does not wake an idle one.
-func (p *Partition) Detail() *sysapi.JszStream {
-	if d := p.checkpointer.idleDetail.Load(); d != nil {
-		return d
-	}
-	answer := make(chan *sysapi.JszStream, 1)
-	p.enqueue(nil, op{passive: true, anywhere: true, run: func() { answer <- p.detail() }, refuse: func(err *jsapi.Error) {
-		answer <- &sysapi.JszStream{Name: p.Name, Created: p.Assignment().Created, Config: p.Assignment().Config, Stopped: err.Error()}
-	}})
-	select {
-	case d := <-answer:
-		return d
-	case <-p.env.Tasks.Context().Done():
-		return &sysapi.JszStream{Name: p.Name, Stopped: errStopping.Error()}
-	}
-}
-
-// detail returns everything that monitoring may show about a stream. It runs in the loop.
-func (p *Partition) detail() *sysapi.JszStream {
-	i := p.info(false)
-	d := &sysapi.JszStream{
-		Name: p.Name, Created: i.Created, Cluster: &jsapi.ClusterInfo{Leader: p.env.Server}, Config: p.Assignment().Config,
-		State: i.State, Mirror: i.Mirror, Sources: i.Sources,
-	}
-	if p.leader == nil { // only the leader knows the state of the consumers
-		return d
-	}
-	for _, c := range p.leader.consumers() {
-		ci := c.info(false)
-		if c.Saved.Config.Direct {
-			d.DirectConsumers = append(d.DirectConsumers, ci)
-		} else {
-			d.Consumers = append(d.Consumers, ci)
-		}
-	}
-	for _, list := range [][]*jsapi.ConsumerInfo{d.Consumers, d.DirectConsumers} {
-		slices.SortFunc(list, func(a, b *jsapi.ConsumerInfo) int { return strings.Compare(a.Name, b.Name) })
-	}
-	return d
 }
 
 // part returns the requested part of a stream's details, which it does not change.
@@ -260,7 +196,7 @@ func (e *Engine) Health(account, stream, consumer string) *sysapi.HealthFault {
 			return &sysapi.HealthFault{Type: sysapi.HealthStream, Account: account, Stream: stream, Missing: true,
 				Error: fmt.Sprintf("JetStream stream %q not found on account %q", stream, account)}
 		}
-		list = []*Partition{p}
+		list = []*partition.Partition{p}
 	}
 	for _, p := range list {
 		if why := p.Fault(); why != nil {
@@ -272,7 +208,7 @@ func (e *Engine) Health(account, stream, consumer string) *sysapi.HealthFault {
 		return &sysapi.HealthFault{Type: sysapi.HealthConsumer, Account: account, Stream: stream, Consumer: consumer, Missing: true,
 			Error: fmt.Sprintf("JetStream consumer %q not found for stream %q on account %q", consumer, stream, account)}
 	}
-	if slices.ContainsFunc(list, func(p *Partition) bool { return p.Durable() }) {
+	if slices.ContainsFunc(list, func(p *partition.Partition) bool { return p.Durable() }) {
 		return e.refusingFault()
 	}
 	return nil
@@ -283,11 +219,4 @@ func (e *Engine) refusingFault() *sysapi.HealthFault {
 		return &sysapi.HealthFault{Type: sysapi.HealthJetStream, Error: "JetStream accepts no messages: " + err.Error()}
 	}
 	return nil
-}
-
-// HasConsumer reports whether clients can use a consumer.
-func (p *Partition) HasConsumer(consumer string) bool {
-	p.inbox.mu.Lock()
-	defer p.inbox.mu.Unlock()
-	return p.inbox.known[consumer] != nil
 }

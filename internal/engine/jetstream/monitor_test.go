@@ -7,20 +7,21 @@ import (
 
 	"dunlin/internal/base/disk"
 	"dunlin/internal/proto/sysapi"
+	"dunlin/internal/testkit/streamtest"
 )
 
 // TestJszOfSomeStreams: metrics request only some of the streams, and a scrape must not cost more than that.
 func TestJszOfSomeStreams(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := start(t, disk.NewMem())
-		defer w.stop()
+		w := streamtest.Start(t, disk.NewMem())
+		defer w.Stop()
 		for i := range 5 {
 			name := fmt.Sprint("S", i)
-			w.api("STREAM.CREATE."+name, fmt.Sprintf(`{"name":%q,"subjects":[%q]}`, name, name), nil)
+			w.Api("STREAM.CREATE."+name, fmt.Sprintf(`{"name":%q,"subjects":[%q]}`, name, name), nil)
 		}
 		for most, want := range map[int]int{0: 5, 2: 2, 9: 5} {
 			var j sysapi.Jsz
-			w.engine.Jsz(&sysapi.JszQuery{Accounts: true, Limit: 10, Streams: true, Led: true, Raft: true, MaxStreams: most}, &j)
+			w.Engine.Jsz(&sysapi.JszQuery{Accounts: true, Limit: 10, Streams: true, Led: true, Raft: true, MaxStreams: most}, &j)
 			if got := len(j.AccountDetails[0].Streams); got != want || j.StreamsLeader != 5 {
 				t.Errorf("of at most %d streams, %d are described and %d counted", most, got, j.StreamsLeader)
 			}

@@ -16,6 +16,7 @@ import (
 	"dunlin/internal/engine/local"
 	"dunlin/internal/proto/jsapi"
 	"dunlin/internal/testkit/short"
+	"dunlin/internal/testkit/streamtest"
 )
 
 var (
@@ -41,7 +42,7 @@ func TestSimulated(t *testing.T) {
 				s.run()
 				passed += time.Since(began)
 				publishes += len(s.acked)
-				copies += s.copies.Load()
+				copies += s.Copies.Load()
 			})
 		})
 		if !ok {
@@ -53,7 +54,7 @@ func TestSimulated(t *testing.T) {
 
 // simulation is a flock with its clients.
 type simulation struct {
-	*flock
+	*streamtest.Cluster
 	faults *rand.Rand
 	size   int               // maximum size of messages
 	acked  map[uint64]string // by sequence
@@ -61,18 +62,18 @@ type simulation struct {
 }
 
 func newSimulation(t *testing.T, seed uint64) *simulation {
-	f := &flock{t: t, servers: map[consensus.Node]*world{}, random: rand.New(rand.NewPCG(seed, 24)), cut: map[[2]consensus.Node]bool{}, skew: map[consensus.Node]time.Duration{}}
-	s := &simulation{flock: f, faults: rand.New(rand.NewPCG(seed, 25)), size: 2000, acked: map[uint64]string{}, worked: map[string]bool{}}
+	f := &streamtest.Cluster{T: t, Servers: map[consensus.Node]*streamtest.Server{}, Random: rand.New(rand.NewPCG(seed, 24)), Cut: map[[2]consensus.Node]bool{}, Skew: map[consensus.Node]time.Duration{}}
+	s := &simulation{Cluster: f, faults: rand.New(rand.NewPCG(seed, 25)), size: 2000, acked: map[uint64]string{}, worked: map[string]bool{}}
 	if seed%2 == 0 { // servers that were away need a copy of the stream
-		f.journal, s.size = smallJournal, 50_000
+		f.Journal, s.size = streamtest.SmallJournal, 50_000
 	}
 	for self := range consensus.Node(3) {
-		f.start(self+1, disk.NewMem())
+		f.Start(self+1, disk.NewMem())
 	}
 	// The window is longer than the difference between clocks: if a message is repeated at another leader, that
 	// difference adds to its delay.
-	f.until("$JS.API.STREAM.CREATE.S", simulatedStream(3), `"did_create":true`)
-	f.until("$JS.API.CONSUMER.DURABLE.CREATE.S.c", `{"stream_name":"S","config":{"durable_name":"c","ack_policy":"explicit","ack_wait":5000000000}}`, `"name":"c"`)
+	f.Until("$JS.API.STREAM.CREATE.S", simulatedStream(3), `"did_create":true`)
+	f.Until("$JS.API.CONSUMER.DURABLE.CREATE.S.c", `{"stream_name":"S","config":{"durable_name":"c","ack_policy":"explicit","ack_wait":5000000000}}`, `"name":"c"`)
 	return s
 }
 
@@ -91,20 +92,20 @@ func (s *simulation) run() {
 		}
 		time.Sleep(time.Duration(s.faults.ExpFloat64() * float64(time.Minute)))
 	}
-	s.heal()
-	s.mu.Lock()
-	clear(s.skew)
-	s.mu.Unlock()
-	s.until("$JS.API.STREAM.UPDATE.S", simulatedStream(3), `"num_replicas":3`)
+	s.Heal()
+	s.Mu.Lock()
+	clear(s.Skew)
+	s.Mu.Unlock()
+	s.Until("$JS.API.STREAM.UPDATE.S", simulatedStream(3), `"num_replicas":3`)
 	time.Sleep(10 * time.Minute)
 	for until := time.Now().Add(time.Hour); len(s.worked) < len(s.acked); {
 		if s.work(); time.Now().After(until) {
-			info, _ := s.request("$JS.API.CONSUMER.INFO.S.c", "")
-			s.t.Fatalf("of %d messages, workers got %d; %s", len(s.acked), len(s.worked), info)
+			info, _ := s.Request("$JS.API.CONSUMER.INFO.S.c", "")
+			s.T.Fatalf("of %d messages, workers got %d; %s", len(s.acked), len(s.worked), info)
 		}
 	}
 	s.compare()
-	s.killAll()
+	s.KillAll()
 }
 
 // disturb causes or ends a fault.
@@ -112,26 +113,26 @@ func (s *simulation) disturb() {
 	one := consensus.Node(1 + s.faults.IntN(3))
 	switch n := s.faults.IntN(14); n {
 	case 0, 1: // a clock is wrong, for some minutes or for long
-		s.mu.Lock()
-		s.skew[one] = time.Duration(s.faults.NormFloat64() * float64([]time.Duration{time.Second, time.Minute, time.Hour}[s.faults.IntN(3)]))
-		s.mu.Unlock()
+		s.Mu.Lock()
+		s.Skew[one] = time.Duration(s.faults.NormFloat64() * float64([]time.Duration{time.Second, time.Minute, time.Hour}[s.faults.IntN(3)]))
+		s.Mu.Unlock()
 	case 2:
-		s.mu.Lock()
-		clear(s.skew)
-		s.mu.Unlock()
+		s.Mu.Lock()
+		clear(s.Skew)
+		s.Mu.Unlock()
 	case 3:
 		s.order("STREAM.UPDATE.S", simulatedStream(1+2*s.faults.IntN(2)))
 	case 4:
 		s.order("STREAM.LEADER.STEPDOWN.S", "")
 	default:
-		s.harm(s.faults)
+		s.Harm(s.faults)
 	}
 }
 
 // order calls the API without waiting, because there may be no majority.
 func (s *simulation) order(call, body string) {
-	for _, w := range s.all() {
-		w.client.Request("$JS.API."+call, "nobody", nil, []byte(body))
+	for _, w := range s.All() {
+		w.Client.Request("$JS.API."+call, "nobody", nil, []byte(body))
 	}
 }
 
@@ -140,12 +141,12 @@ func (s *simulation) publish() {
 	body := fmt.Sprint("message ", len(s.acked), " ", strings.Repeat("x", s.faults.IntN(s.size)))
 	header := fmt.Appendf(nil, "NATS/1.0\r\nNats-Msg-Id: %d\r\n\r\n", len(s.acked))
 	var ack jsapi.PubAck
-	answer, _ := s.requestWith(header, "s", body)
+	answer, _ := s.RequestWith(header, "s", body)
 	if err := json.Unmarshal([]byte(answer), &ack); err != nil || ack.Seq == 0 {
-		s.t.Fatalf("message %d: %s %v", len(s.acked), answer, err)
+		s.T.Fatalf("message %d: %s %v", len(s.acked), answer, err)
 	}
 	if was := s.acked[ack.Seq]; was != "" {
-		s.t.Fatalf("%.20q and %.20q have the sequence %d", was, body, ack.Seq)
+		s.T.Fatalf("%.20q and %.20q have the sequence %d", was, body, ack.Seq)
 	}
 	s.acked[ack.Seq] = body
 }
@@ -154,28 +155,28 @@ func (s *simulation) publish() {
 func (s *simulation) work() {
 	type job struct {
 		ack, body string
-		at        *world
+		at        *streamtest.Server
 	}
 	jobs := make(chan job, 100)
-	for _, w := range s.all() {
-		reply := fmt.Sprint("worker.", w.lastID.Add(1))
-		w.client.Subscribe(reply, "", func(m *local.Msg) {
+	for _, w := range s.All() {
+		reply := fmt.Sprint("worker.", w.LastID.Add(1))
+		w.Client.Subscribe(reply, "", func(m *local.Msg) {
 			if strings.HasPrefix(m.Reply, "$JS.ACK.") {
 				jobs <- job{m.Reply, string(m.Payload), w}
 			}
 		})
-		w.client.Request("$JS.API.CONSUMER.MSG.NEXT.S.c", reply, nil, []byte(`{"batch":1,"expires":1000000000}`))
+		w.Client.Request("$JS.API.CONSUMER.MSG.NEXT.S.c", reply, nil, []byte(`{"batch":1,"expires":1000000000}`))
 	}
 	late := time.After(2 * time.Second)
 	select {
 	case j := <-jobs:
 		if s.worked[j.body] {
-			s.t.Fatalf("%.20q comes again, and its acknowledgement was confirmed", j.body)
+			s.T.Fatalf("%.20q comes again, and its acknowledgement was confirmed", j.body)
 		}
 		confirmed := make(chan bool, 1)
-		reply := fmt.Sprint("worker.", j.at.lastID.Add(1))
-		j.at.client.Subscribe(reply, "", func(*local.Msg) { confirmed <- true })
-		j.at.client.Request(j.ack, reply, nil, nil)
+		reply := fmt.Sprint("worker.", j.at.LastID.Add(1))
+		j.at.Client.Subscribe(reply, "", func(*local.Msg) { confirmed <- true })
+		j.at.Client.Request(j.ack, reply, nil, nil)
 		select {
 		case <-confirmed:
 			s.worked[j.body] = true
@@ -193,10 +194,10 @@ func (s *simulation) compare() {
 		want = append(want, s.acked[seq+1])
 	}
 	for range 3 {
-		list, leader := s.read()
+		list, leader := s.Read()
 		if !slices.Equal(list, want) {
-			s.t.Errorf("server %d has %d messages, and not the %d that were acknowledged, in their order", leader, len(list), len(want))
+			s.T.Errorf("server %d has %d messages, and not the %d that were acknowledged, in their order", leader, len(list), len(want))
 		}
-		s.start(leader, s.kill(leader))
+		s.Start(leader, s.Kill(leader))
 	}
 }

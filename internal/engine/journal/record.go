@@ -3,10 +3,12 @@ package journal
 import (
 	"encoding/binary"
 	"hash/crc32"
+
+	"dunlin/internal/base/raftid"
 )
 
 // ID identifies a group: 64 random bits that are never reused.
-type ID uint64
+type ID = raftid.Group
 
 // Kind is the kind of an entry. The journal only uses it to decide whether the entry may use the reserve, and whether
 // to sync; owners may have their own kinds up to kindUserMax.

@@ -7,7 +7,7 @@
 //
 // Does not own: the meaning of a command (core/stream, core/consumer), the format of messages on disk (engine/store),
 // how a command is committed (a [Log]), and everything that only the leader does: accepting messages, answering,
-// delivering (engine/jetstream).
+// delivering (engine/partition).
 //
 // # Recovery
 //

@@ -1,0 +1,334 @@
+package catalog
+
+import (
+	"bytes"
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io/fs"
+	"path/filepath"
+	"sync"
+
+	"dunlin/internal/base/disk"
+	"dunlin/internal/core/meta"
+	"dunlin/internal/engine/consensus"
+	"dunlin/internal/engine/journal"
+	"dunlin/internal/engine/replica"
+)
+
+// Group is the catalog's own log. The numbers of streams are random 64-bit values.
+const Group journal.ID = 1
+
+// A magic begins the file from which the catalog's log continues. Versions that would serve a replicated stream on its
+// own refuse a folder with the second one.
+const (
+	catalogMagic    = "dunlin catalog 1\n"
+	replicatedMagic = "dunlin catalog 2\n"
+)
+
+const catalogFile = "catalog"
+
+// Catalog lists the streams of a server. Its commands are entries: the last entry for a number counts.
+type Catalog struct {
+	fs  disk.FS
+	dir string
+	log replica.Log
+
+	saving sync.Mutex // held while the file is written
+
+	mu      sync.Mutex
+	entries map[journal.ID]*meta.Assignment
+	last    journal.ID // the last deleted stream passed to forget that is still listed
+	applied uint64
+	changed bool // since the file was last written
+	// replicated: there has been a replicated stream since the start.
+	replicated    bool
+	unlisted      []*meta.Assignment // see unlisted; it is never modified
+	unlistedValid bool               // it is current
+	waiting       map[journal.Position]chan error
+	early         map[journal.Position]bool // committed before Propose returned
+	failed        error
+}
+
+// Open reads the existing catalog.
+func Open(fs disk.FS, dir string, j *journal.Journal) (*Catalog, error) {
+	c := &Catalog{fs: fs, dir: dir, entries: map[journal.ID]*meta.Assignment{}, waiting: map[journal.Position]chan error{}, early: map[journal.Position]bool{}}
+	if err := c.load(); err != nil {
+		return nil, err
+	}
+	var err error
+	c.log, err = replica.JoinJournal(j, Group, c.applied, c, false, func(at journal.Position, body []byte) error {
+		return c.apply(at.Index, body)
+	})
+	if err != nil {
+		return nil, fmt.Errorf("the list of streams: %w", err)
+	}
+	c.changed = true // the file that was read may not be completely on the disk
+	return c, c.Save()
+}
+
+func (c *Catalog) apply(index uint64, body []byte) error {
+	a := new(meta.Assignment)
+	if err := json.Unmarshal(body, a); err != nil {
+		return fmt.Errorf("the list of streams: %w", err)
+	}
+	c.entries[a.ID] = a
+	c.unlistedValid = false
+	c.applied = index
+	c.changed = true
+	return nil
+}
+
+// Leads implements replica.Owner.
+func (c *Catalog) Leads(uint64) {}
+
+// Members implements replica.Owner.
+func (c *Catalog) Members(journal.Position, consensus.Members) {}
+
+// Committed implements replica.Owner.
+func (c *Catalog) Committed(at journal.Position, body []byte) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	err := c.apply(at.Index, body)
+	if w := c.waiting[at]; w != nil {
+		w <- err
+		delete(c.waiting, at)
+	} else {
+		c.early[at] = true
+	}
+}
+
+// Failed implements replica.Owner.
+func (c *Catalog) Failed(err error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.failed = err
+	for _, w := range c.waiting {
+		w <- err
+	}
+	clear(c.waiting)
+}
+
+// Put adds a stream, or records a change of it, and returns once that is durable.
+func (c *Catalog) Put(a *meta.Assignment) error {
+	if err := c.markReplicated(a); err != nil {
+		return err
+	}
+	body, err := json.Marshal(a)
+	if err != nil {
+		return err
+	}
+	at, err := c.log.Propose(body, journal.Control)
+	if err != nil {
+		return err
+	}
+	c.mu.Lock()
+	if c.early[at] {
+		delete(c.early, at)
+		c.mu.Unlock()
+		return nil
+	}
+	if c.failed != nil {
+		c.mu.Unlock()
+		return c.failed
+	}
+	done := make(chan error, 1)
+	c.waiting[at] = done
+	c.mu.Unlock()
+	return <-done
+}
+
+// markReplicated writes the file with the other magic before the first replicated stream is added.
+func (c *Catalog) markReplicated(a *meta.Assignment) error {
+	c.mu.Lock()
+	first := a.InitialVoters != nil && !c.replicated
+	if first {
+		c.replicated, c.changed = true, true
+	}
+	c.mu.Unlock()
+	if first {
+		return c.Save()
+	}
+	return nil
+}
+
+// Select returns the entries that match.
+func (c *Catalog) Select(matches func(*meta.Assignment) bool) (list []*meta.Assignment) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, a := range c.entries {
+		if matches(a) {
+			list = append(list, a)
+		}
+	}
+	return list
+}
+
+// List lists the streams of an account that are being served.
+func (c *Catalog) List(account string) []*meta.Assignment {
+	return c.Select(func(a *meta.Assignment) bool { return a.Account == account && !a.Deleted && a.Aside == "" })
+}
+
+// LastMetaIndex is how far the entries know a roster.
+func (c *Catalog) LastMetaIndex(wrote func(*meta.Assignment) bool) (index uint64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, a := range c.entries {
+		if wrote(a) {
+			index = max(index, a.MetaIndex)
+		}
+	}
+	return index
+}
+
+// Unlisted are the streams that this server had before it belonged to a cluster, and that the roster does not list yet.
+// It is called all the time.
+func (c *Catalog) Unlisted() []*meta.Assignment {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.unlistedValid {
+		return c.unlisted
+	}
+	c.unlisted, c.unlistedValid = nil, true
+	for _, a := range c.entries {
+		if !a.Deleted && a.Replicas == nil {
+			c.unlisted = append(c.unlisted, a)
+		}
+	}
+	return c.unlisted
+}
+
+// Accounts counts the streams of each account.
+func (c *Catalog) Accounts() map[string]int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	count := map[string]int{}
+	for _, a := range c.entries {
+		if !a.Deleted {
+			count[a.Account]++
+		}
+	}
+	return count
+}
+
+// Deleted lists streams whose files may still be there.
+func (c *Catalog) Deleted() []*meta.Assignment {
+	return c.Select(func(a *meta.Assignment) bool { return a.Deleted })
+}
+
+func (c *Catalog) Get(id journal.ID) *meta.Assignment {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.entries[id]
+}
+
+// Forget removes a deleted stream whose files are gone, with the next save. The entry that has seen most of the roster
+// is kept: otherwise, after a restart, this server would take old decisions for new ones.
+func (c *Catalog) Forget(id journal.ID) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.changed = true
+	gone, last := c.entries[id], c.entries[c.last]
+	if gone == nil || gone.MetaIndex == 0 || last != nil && last.MetaGroup == gone.MetaGroup && last.MetaIndex > gone.MetaIndex {
+		delete(c.entries, id)
+		return
+	}
+	if c.last != id && last != nil && last.Deleted { // otherwise the stream has come back to this server
+		delete(c.entries, c.last)
+	}
+	c.last = id
+}
+
+func (c *Catalog) path() string { return filepath.Join(c.dir, catalogFile) }
+
+// load reads the file: the magic, a checksum, the applied index, and the entries as JSON.
+func (c *Catalog) load() error {
+	text, err := disk.Read(c.fs, c.path())
+	if errors.Is(err, fs.ErrNotExist) {
+		return c.checkNew()
+	}
+	if err != nil {
+		return err
+	}
+	rest, ok := bytes.CutPrefix(text, []byte(catalogMagic))
+	if !ok {
+		rest, ok = bytes.CutPrefix(text, []byte(replicatedMagic))
+	}
+	if !ok || len(rest) < 12 {
+		return fmt.Errorf("%s does not begin with %q: another version of dunlin has written it, or it is damaged", c.path(), catalogMagic)
+	}
+	if sum := crc32.ChecksumIEEE(rest[4:]); sum != binary.LittleEndian.Uint32(rest) {
+		return fmt.Errorf("%s is damaged: its checksum is %08x, not %08x", c.path(), sum, binary.LittleEndian.Uint32(rest))
+	}
+	c.applied = binary.LittleEndian.Uint64(rest[4:])
+	var list []*meta.Assignment
+	if err := json.Unmarshal(rest[12:], &list); err != nil {
+		return fmt.Errorf("%s: %w", c.path(), err)
+	}
+	for _, a := range list {
+		c.entries[a.ID] = a
+	}
+	return nil
+}
+
+// checkNew makes sure that there has been no file yet: if one was lost, all streams would seem to be deleted.
+func (c *Catalog) checkNew() error {
+	list, err := c.fs.List(filepath.Join(c.dir, messagesDirName))
+	if errors.Is(err, fs.ErrNotExist) || err == nil && len(list) == 0 {
+		return nil
+	}
+	if err == nil {
+		err = fmt.Errorf("%s is missing, and there are messages of %d streams; bring the folder back from a backup", c.path(), len(list))
+	}
+	return err
+}
+
+// Save writes the file, so that the log need not keep what it contains.
+func (c *Catalog) Save() error {
+	c.saving.Lock()
+	defer c.saving.Unlock()
+	c.mu.Lock()
+	if !c.changed {
+		c.mu.Unlock()
+		return nil
+	}
+	list, magic := make([]*meta.Assignment, 0, len(c.entries)), catalogMagic
+	if c.replicated {
+		magic = replicatedMagic
+	}
+	for _, a := range c.entries {
+		if list = append(list, a); a.InitialVoters != nil {
+			magic = replicatedMagic
+		}
+	}
+	applied := c.applied
+	c.changed = false
+	c.mu.Unlock()
+	text, err := json.Marshal(list)
+	if err != nil {
+		return err
+	}
+	body := append(binary.LittleEndian.AppendUint64(nil, applied), text...)
+	whole := binary.LittleEndian.AppendUint32([]byte(magic), crc32.ChecksumIEEE(body))
+	if err := disk.Replace(c.fs, c.path(), append(whole, body...)); err != nil {
+		c.mu.Lock()
+		c.changed = true
+		c.mu.Unlock()
+		if disk.IsFull(err) {
+			return nil // the log has everything, and will ask again when it is long
+		}
+		return fmt.Errorf("the list of streams: %w", err)
+	}
+	c.log.Release(applied)
+	return nil
+}
+
+// messagesDirName contains a folder for each stream.
+const messagesDirName = "messages"
+
+// MessagesDir is the directory of a stream's files, below that of all streams.
+func MessagesDir(dir string, id journal.ID) string {
+	return filepath.Join(dir, messagesDirName, fmt.Sprintf("%016x", uint64(id)))
+}

@@ -1,0 +1,66 @@
+package catalog
+
+import (
+	"fmt"
+	"sync"
+	"testing"
+
+	"dunlin/internal/base/disk"
+	"dunlin/internal/base/task"
+	"dunlin/internal/core/meta"
+	"dunlin/internal/engine/journal"
+	"dunlin/internal/proto/jsapi"
+)
+
+// The journal may request that the list of streams is saved while that is already happening.
+func TestTheCatalogIsSavedByOneAtATime(t *testing.T) {
+	tasks, fs := task.NewGroup("test"), disk.NewMem()
+	defer tasks.Close()
+	j, _, err := journal.Open(journal.Options{FS: fs, Dir: "js/journal", Tasks: tasks})
+	if err != nil {
+		t.Fatal(err)
+	}
+	c, err := Open(fs, "js", j)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var all sync.WaitGroup
+	for n := range 4 {
+		all.Go(func() {
+			for i := range 50 {
+				a := &meta.Assignment{ID: journal.ID(100*n + i + 2), Config: &jsapi.StreamConfig{Name: fmt.Sprint(i)}}
+				if err := c.Put(a); err != nil {
+					t.Error(err)
+				}
+				for range 5 {
+					if err := c.Save(); err != nil {
+						t.Error(err)
+						return
+					}
+				}
+			}
+		})
+	}
+	all.Wait()
+	if err := j.Close(); err != nil {
+		t.Error(err)
+	}
+	if c = (&Catalog{fs: fs, dir: "js", entries: map[journal.ID]*meta.Assignment{}}); c.load() != nil || len(c.entries) != 200 {
+		t.Errorf("the file has %d streams: %v", len(c.entries), c.load())
+	}
+}
+
+// Without the list, streams must not be treated as deleted.
+func TestTheCatalogIsMissing(t *testing.T) {
+	fs := disk.NewMem()
+	for _, streams := range []bool{false, true} {
+		if streams {
+			if err := fs.MakeDir("js/messages/1"); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if err := (&Catalog{fs: fs, dir: "js"}).load(); (err != nil) != streams {
+			t.Errorf("streams are there: %v; error %v", streams, err)
+		}
+	}
+}

@@ -1,0 +1,80 @@
+package jetstream
+
+import (
+	"slices"
+	"time"
+
+	"dunlin/internal/engine/consensus"
+	"dunlin/internal/engine/journal"
+	"dunlin/internal/engine/metagroup"
+	"dunlin/internal/engine/partition"
+	"dunlin/internal/engine/peerrpc"
+)
+
+// joinCluster makes the engine decide together with other servers.
+func (e *Engine) joinCluster() error {
+	if e.o.Domain != "" {
+		if err := e.loadNeighbour(); err != nil {
+			return err
+		}
+	}
+	votes, err := consensus.OpenVotes(e.o.FS, e.o.Dir, e.journal)
+	if err != nil {
+		return err
+	}
+	host := &reconciler{Engine: e, Locker: e.changing, unopened: map[journal.ID]*partition.Partition{}}
+	m, err := metagroup.Open(metagroup.Options{FS: e.o.FS, Dir: e.o.Dir, Log: e.log, Tasks: e.tasks, Catalog: e.catalog, Quota: e.env.Quota, Host: host}, e.o.Members)
+	if err != nil {
+		return err
+	}
+	n := peerrpc.New(peerrpc.Options{Members: e.o.Members, Self: m.Node(), Name: e.o.Server, Journal: e.journal, Votes: votes, Tasks: e.tasks, Log: e.log, NameOf: m.NameOf})
+	e.member = m
+	e.env.Join(n, m)
+	e.api.Join(m)
+	peerrpc.Serve(n, "behind", e.behind)
+	e.tasks.Go("rebalance", (&rebalancer{Engine: e, since: map[consensus.Node]time.Time{}, transfers: map[*partition.Partition]leaderTransfer{}}).run)
+	return m.Start(n)
+}
+
+// Receive handles a frame from another server. It returns an error if the frame is invalid.
+func (e *Engine) Receive(frame []byte) error { return e.env.Net.Receive(frame) }
+
+// Up reports that another server is up.
+func (e *Engine) Up(node consensus.Node) { e.env.Net.Groups.Up(node) }
+
+// Down reports that another server is down.
+func (e *Engine) Down(node consensus.Node) { e.env.Net.Groups.Down(node) }
+
+// Self describes this server to the others.
+func (e *Engine) Self() peerrpc.Peer {
+	p := e.member.Describe()
+	p.Streams = e.env.Count()
+	p.Free, p.FreeMemory = e.unreserved()
+	return p
+}
+
+// HandOver makes other servers lead what this one leads, so that clients do not have to wait for elections when it
+// ends. The server continues to run.
+func (e *Engine) HandOver() {
+	g := e.member.Group()
+	if g != nil && g.IsLeader() {
+		g.Log().HandOver()
+	}
+	var leading []*partition.Partition
+	for _, p := range e.env.Select(func(p *partition.Partition) bool { return p.IsLeader() && p.Log() != nil && !p.Tenant.Closing.Load() }) {
+		if p.HandOver() {
+			leading = append(leading, p)
+		}
+	}
+	leads := func() bool {
+		return g != nil && g.IsLeader() || slices.ContainsFunc(leading, (*partition.Partition).IsLeader)
+	}
+	for until := time.Now().Add(partition.HandOverMax); leads() && e.Others() > 0 && time.Now().Before(until); {
+		time.Sleep(handOverLook)
+	}
+}
+
+const handOverLook = 5 * time.Millisecond
+
+// MetaGroup returns the meta group, or nil if this server belongs to none.
+func (e *Engine) MetaGroup() *metagroup.Group { return e.member.Group() }

@@ -1,0 +1,248 @@
+package metagroup
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"dunlin/internal/engine/consensus"
+	"dunlin/internal/engine/journal"
+	"dunlin/internal/engine/peerrpc"
+)
+
+// promise is given to a server that wants to begin a meta group: until that server has given up, this one neither
+// begins nor joins another group. Otherwise, two groups could begin, each with most of the servers.
+type promise struct {
+	To    consensus.Node `json:"to"`
+	Group journal.ID     `json:"group"`
+}
+
+// Time limits for beginning a group.
+const (
+	pollEvery = 200 * time.Millisecond
+	// The time that the others have to agree doubles with each attempt, because it takes them a round trip and two syncs.
+	bootstrapWaitMin = 3 * time.Second
+	bootstrapWaitMax = 24 * time.Second
+)
+
+// bootstrapMsg is a message between servers before there is a group.
+type bootstrapMsg struct {
+	From  consensus.Node `json:"from"`
+	Group journal.ID     `json:"group"`
+	Step  step           `json:"step,omitempty"`
+}
+
+type step uint8
+
+const (
+	stepAsk   step = iota // a server to begin the group together
+	stepAgree             // to that
+	stepQuery             // asks whether the group will still begin
+	stepAbort             // the group will not begin
+)
+
+// invitation tells a server to which group it belongs from now on.
+type invitation struct {
+	From          consensus.Node   `json:"from"`
+	Group         journal.ID       `json:"group"`
+	InitialVoters []consensus.Node `json:"founders"`
+	// Instead is the group that the server belongs to now, which has become part of the new one.
+	Instead journal.ID `json:"instead,omitempty"`
+	// Leaderless: it is meant for a server whose group has no leader, because most of that group was lost.
+	Leaderless bool `json:"leaderless,omitempty"`
+	// Removed: the server was permanently removed from the group. It must not join any.
+	Removed bool `json:"removed,omitempty"`
+	// Lost are streams that have continued without the server, which was removed.
+	Lost []journal.ID `json:"lost,omitempty"`
+}
+
+// bootstrap makes this server belong to a meta group: one that it is invited to, or one that it begins with others of its
+// cluster. The server with the smallest number begins it, once most of the servers in the configuration are up.
+func (m *Member) bootstrap(ctx context.Context) {
+	alone := 0 // how often this server has waited for others, although there were enough
+	patience := bootstrapWaitMin
+	for look := time.NewTicker(pollEvery); m.Group() == nil; {
+		select {
+		case <-ctx.Done():
+			look.Stop()
+			return
+		case <-look.C:
+		}
+		expect, all, cluster := m.net.Expect(), m.present(), m.Describe().Cluster
+		there := slices.DeleteFunc(slices.Clone(all), func(p peerrpc.Peer) bool { return p.Cluster != cluster })
+		if to := m.awaited(); to != 0 && !slices.ContainsFunc(there, func(p peerrpc.Peer) bool { return p.Node == to }) {
+			m.warnOnce(to, fmt.Sprintf("Streams wait for server %x, which was about to begin to keep them with this one and is gone. If it never comes back, stop this server and remove %s", uint64(to), m.identityPath()))
+		}
+		switch {
+		case slices.ContainsFunc(all, func(p peerrpc.Peer) bool { return p.Meta != 0 }): // the group's leader will invite this server
+		case len(there) <= expect/2 || there[0].Node != m.net.Self:
+			alone = 0
+		case len(there) < expect && alone < 10, m.expectsInvitation(all) && alone < 20: // others may be about to start
+			alone++
+		default:
+			if err := m.startGroup(ctx, there, patience); err != nil && !errors.Is(err, journal.ErrClosed) { // otherwise the server is shutting down
+				m.Log.Error(fmt.Sprintf("Could not start sharing streams with the other servers; will try again: %v", err))
+			}
+			patience = min(2*patience, bootstrapWaitMax)
+		}
+	}
+}
+
+// expectsInvitation reports whether another cluster will probably invite this server: one that it is not connected to yet, or the
+// first one by name if all begin at the same time.
+func (m *Member) expectsInvitation(all []peerrpc.Peer) bool {
+	own, clusters := m.Describe().Cluster, map[string]bool{}
+	for _, p := range all {
+		if clusters[p.Cluster] = true; p.Cluster < own {
+			return true
+		}
+	}
+	return m.net.Clusters != nil && len(clusters) < m.net.Clusters()
+}
+
+// startGroup starts a meta group with the servers that are up, if all of them agree in time.
+func (m *Member) startGroup(ctx context.Context, there []peerrpc.Peer, patience time.Duration) error {
+	group := journal.ID(RandomNode())
+	if ok, err := m.promise(promise{m.net.Self, group}); !ok || err != nil {
+		return err
+	}
+	agreed := make(chan consensus.Node, len(there))
+	m.mu.Lock()
+	m.starting, m.agreed = group, agreed
+	m.mu.Unlock()
+	say := func(step step) {
+		for _, p := range there {
+			if p.Node != m.net.Self {
+				m.net.SendJSON(p.Node, peerrpc.FrameBootstrap, &bootstrapMsg{From: m.net.Self, Group: group, Step: step})
+			}
+		}
+	}
+	say(stepAsk)
+	founders := []consensus.Node{m.net.Self}
+	wait, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	for len(founders) < len(there) && wait.Err() == nil {
+		select {
+		case node := <-agreed:
+			if !slices.Contains(founders, node) {
+				founders = append(founders, node)
+			}
+		case <-wait.Done():
+		}
+	}
+	m.joining.Lock()
+	if len(founders) == len(there) && m.Group() == nil {
+		defer m.joining.Unlock()
+		slices.Sort(founders)
+		return m.joinGroup(&identity{Node: m.net.Self, Meta: group, InitialVoters: founders})
+	}
+	m.joining.Unlock()
+	m.mu.Lock() // a server has gone, or has given its promise to another one; gather tries again
+	m.starting = 0
+	m.mu.Unlock()
+	say(stepAbort)
+	return m.release(promise{m.net.Self, group})
+}
+
+// awaited is the server that has this one's promise, 0 if there is none.
+func (m *Member) awaited() consensus.Node {
+	m.joining.Lock()
+	defer m.joining.Unlock()
+	return m.promised.To
+}
+
+// promise returns false if another server already has the promise. That server may have given up without this one being
+// told.
+func (m *Member) promise(p promise) (bool, error) {
+	m.joining.Lock()
+	defer m.joining.Unlock()
+	m.mu.Lock()
+	busy := m.starting != 0
+	m.mu.Unlock()
+	switch old := m.promised; {
+	case m.Group() != nil || old.To == m.net.Self && busy && p.To != m.net.Self:
+		return false, nil
+	case old.To != 0 && old.To != m.net.Self && old.To != p.To:
+		m.net.SendJSON(old.To, peerrpc.FrameBootstrap, &bootstrapMsg{From: m.net.Self, Group: old.Group, Step: stepQuery})
+		return false, nil
+	}
+	m.promised = p
+	return true, m.saveIdentity(&identity{Node: m.net.Self, Promised: p})
+}
+
+// release ends a promise.
+func (m *Member) release(p promise) error {
+	m.joining.Lock()
+	defer m.joining.Unlock()
+	if m.Group() != nil || m.promised != p {
+		return nil
+	}
+	m.promised = promise{}
+	return m.saveIdentity(&identity{Node: m.net.Self})
+}
+
+// receiveBootstrap handles a message of another server from before there is a group.
+func (m *Member) receiveBootstrap(body []byte) error {
+	var p bootstrapMsg
+	if err := json.Unmarshal(body, &p); err != nil {
+		return fmt.Errorf("a frame of another server: %w", err)
+	}
+	answer := func(step step) {
+		m.net.SendJSON(p.From, peerrpc.FrameBootstrap, &bootstrapMsg{From: m.net.Self, Group: p.Group, Step: step})
+	}
+	m.mu.Lock()
+	mine := m.starting == p.Group
+	if mine && p.Step == stepAgree {
+		select {
+		case m.agreed <- p.From:
+		default: // it has already said so
+		}
+	}
+	m.mu.Unlock()
+	switch p.Step {
+	case stepAsk:
+		ok, err := m.promise(promise{p.From, p.Group})
+		if ok && err == nil {
+			answer(stepAgree)
+		}
+		return err
+	case stepQuery:
+		if g := m.Group(); !mine && (g == nil || g.ID != p.Group) {
+			answer(stepAbort)
+		}
+	case stepAbort:
+		return m.release(promise{p.From, p.Group})
+	}
+	return nil
+}
+
+// receiveInvitation handles an invitation to a group. A server that belongs to a group accepts no other, unless its own group has
+// joined that one.
+func (m *Member) receiveInvitation(body []byte) error {
+	var in invitation
+	if err := json.Unmarshal(body, &in); err != nil || in.Group == 0 || len(in.InitialVoters) == 0 {
+		return fmt.Errorf("an invitation of another server is not valid: %w", err)
+	}
+	m.Host.Abandon(in.Lost)
+	if in.Removed {
+		if !m.removed.Swap(true) {
+			m.Log.Error("This server was removed from the cluster. To let it keep streams again, start it with an empty store_dir")
+		}
+		return nil
+	}
+	if g := m.Group(); g != nil {
+		if in.Instead == g.ID && !(in.Leaderless && m.net.HasLeader(g.log, nil)) {
+			g.switchGroup(&in)
+		}
+		return nil
+	}
+	m.joining.Lock()
+	defer m.joining.Unlock()
+	if m.Group() != nil || m.promised.To != 0 && m.promised.Group != in.Group {
+		return nil
+	}
+	return m.joinGroup(&identity{Node: m.net.Self, Meta: in.Group, InitialVoters: in.InitialVoters})
+}

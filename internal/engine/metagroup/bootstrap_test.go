@@ -1,0 +1,45 @@
+package metagroup_test
+
+import (
+	"bytes"
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"dunlin/internal/base/disk"
+	"dunlin/internal/engine/consensus"
+	"dunlin/internal/testkit/streamtest"
+)
+
+// TestSlowServersBeginAGroup: servers form a cluster even if agreeing to it takes them a round trip of 500 ms and two
+// syncs of 2 s. The test delays their frames instead of their disks, because they hold a lock during those syncs, which
+// would stop simulated time.
+func TestSlowServersBeginAGroup(t *testing.T) {
+	const frameFound = 3
+	synctest.Test(t, func(t *testing.T) {
+		f := &streamtest.Cluster{T: t, Servers: map[consensus.Node]*streamtest.Server{}, Finds: true}
+		t.Cleanup(f.KillAll)
+		f.Drop = func(to consensus.Node, frame []byte) bool {
+			w, frame := f.Servers[to], bytes.Clone(frame)
+			return frame[0] == frameFound && w.Tasks.Go("slow frame", func(ctx context.Context) {
+				select {
+				case <-ctx.Done():
+				case <-time.After(2250 * time.Millisecond):
+					if err := w.Engine.Receive(frame); err != nil {
+						t.Error(err)
+					}
+				}
+			})
+		}
+		for self := range consensus.Node(3) {
+			f.Start(self+1, disk.NewMem())
+		}
+		time.Sleep(30 * time.Second)
+		for self, w := range f.All() {
+			if w.Engine.Self().Meta == 0 {
+				t.Errorf("server %d belongs to no group", self)
+			}
+		}
+	})
+}

@@ -1,0 +1,278 @@
+package metagroup
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"dunlin/internal/base/task"
+	"dunlin/internal/core/meta"
+	"dunlin/internal/engine/consensus"
+	"dunlin/internal/engine/journal"
+	"dunlin/internal/engine/peerrpc"
+	"dunlin/internal/proto/jsapi"
+	"dunlin/internal/proto/sysapi"
+)
+
+// Group is this server's part in the meta group, which keeps the roster. Each member of the group is a server.
+type Group struct {
+	Placer Placer
+	Losses Losses
+	merger merger
+	voters voters
+
+	member        *Member
+	net           *peerrpc.Network
+	tasks         *task.Group // of this group
+	ID            journal.ID
+	initialVoters []consensus.Node
+	left          []journal.ID // groups that the server belonged to before
+	leaving       atomic.Bool  // the server is about to belong to another group
+	log           *consensus.Log
+	leads         atomic.Bool
+	ledSince      atomic.Int64 // Unix time in ns
+	version       atomic.Int64 // the roster's level, for goroutines that must not wait for mu
+	caughtUp      atomic.Bool  // see learned
+
+	saving   sync.Mutex // held while the file is written
+	replaced bool       // guarded by saving: the server belongs to another group
+
+	mu           sync.Mutex
+	state        meta.State
+	at           journal.Position // of the last order that was applied
+	reconciledTo uint64           // up to here, this server has already carried out newer orders than the roster shows
+	members      consensus.Members
+	changed      bool // since the file was last written
+	waiting      map[uint64]chan error
+	dirty        map[journal.ID]bool // streams that reconcile has to check
+
+	failed    error
+	mergeSeen time.Time // see meets
+
+	wake chan struct{} // has one place: touched has something
+}
+
+// openGroup makes this server take part in the meta group. Decisions from the time when it was away arrive later.
+func openGroup(m *Member, id *identity) (*Group, error) {
+	g := &Group{
+		member: m, net: m.net, tasks: m.Tasks.Child("meta"), ID: id.Meta, initialVoters: id.InitialVoters, left: id.Left, members: consensus.Members{Voters: id.InitialVoters}, state: meta.NewState(),
+		waiting: map[uint64]chan error{}, dirty: map[journal.ID]bool{}, wake: make(chan struct{}, 1),
+	}
+	g.Placer.g, g.merger.g = g, g
+	g.Losses = Losses{g: g, warned: map[consensus.Node]time.Time{}}
+	g.voters = voters{g: g, lastSeen: map[consensus.Node]time.Time{}}
+	if err := g.load(); err != nil {
+		return nil, err
+	}
+	g.reconciledTo = m.Catalog.LastMetaIndex(g.Wrote)
+	return g, g.join()
+}
+
+// end stops this server from taking part: the group has become part of another one.
+func (g *Group) end() {
+	g.saving.Lock()
+	g.replaced = true
+	g.saving.Unlock()
+	g.tasks.Cancel()
+	g.log.Drop()
+	g.leads.Store(false)
+	g.Failed(meta.ErrMerging)
+}
+
+// Log is the group's Raft log.
+func (g *Group) Log() *consensus.Log { return g.log }
+
+// IsLeader reports whether this server is the meta leader, and has applied all earlier commands.
+func (g *Group) IsLeader() bool { return g.leads.Load() }
+
+// LedSince is when this server last became or ceased to be the meta leader, as a Unix time in ns.
+func (g *Group) LedSince() int64 { return g.ledSince.Load() }
+
+// join takes part in the log, from the position that was applied.
+func (g *Group) join() error {
+	log, err := g.net.Groups.Open(g.ID, consensus.Saved{Self: g.net.Self, Members: g.members, Applied: g.at}, g)
+	if err != nil {
+		return fmt.Errorf("the list of servers and streams: %w", err)
+	}
+	if g.log == nil { // after a copy, it already exists
+		g.log = log
+	}
+	return nil
+}
+
+// Leads implements consensus.Owner.
+func (g *Group) Leads(term uint64) {
+	g.ledSince.Store(time.Now().UnixNano())
+	g.leads.Store(term > 0)
+}
+
+// Members implements consensus.Owner.
+func (g *Group) Members(at journal.Position, members consensus.Members) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.advance(at)
+	g.members = members
+}
+
+// Committed implements consensus.Owner.
+func (g *Group) Committed(at journal.Position, body []byte) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.advance(at)
+	if len(body) == 0 { // an entry of the log itself
+		return
+	}
+	cmd := new(meta.Command)
+	if err := json.Unmarshal(body, cmd); err != nil {
+		return // no server proposes that
+	}
+	touched, err := g.state.Apply(at.Index, cmd)
+	g.version.Store(int64(g.state.Version))
+	if cmd.Import != nil && cmd.Import.Group != 0 {
+		g.mergeSeen = time.Now()
+	}
+	if w := g.waiting[cmd.RequestID]; w != nil {
+		w <- err
+		delete(g.waiting, cmd.RequestID)
+	}
+	for _, id := range touched {
+		g.dirty[id] = true
+		g.wakeReconciler()
+	}
+}
+
+// advance records how far the roster has caught up. After a restart, a server reads orders again that it has already
+// carried out. It waits until it has read the last one, otherwise it would mistake later streams for others.
+func (g *Group) advance(at journal.Position) {
+	if g.at.Index < g.reconciledTo && at.Index >= g.reconciledTo {
+		g.wakeReconciler()
+	}
+	g.at, g.changed = at, true
+}
+
+// wakeReconciler makes reconcile check the touched streams.
+func (g *Group) wakeReconciler() {
+	select {
+	case g.wake <- struct{}{}:
+	default: // it will do so anyway
+	}
+}
+
+// Failed implements consensus.Owner.
+func (g *Group) Failed(err error) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.failed = err
+	for _, w := range g.waiting {
+		w <- err
+	}
+	clear(g.waiting)
+	if errors.Is(err, journal.ErrClosed) || errors.Is(err, meta.ErrMerging) { // the server is shutting down, or continues in another group
+		return
+	}
+	g.member.Log.Error(fmt.Sprintf("This server no longer takes part in decisions about streams, until it is restarted: %v", err))
+}
+
+const ReconcileRetry = 10 * time.Second
+
+// reconcile makes the streams of this server match the roster, whenever that has changed.
+func (g *Group) reconcile(ctx context.Context) {
+	again := time.NewTimer(0) // for what has failed, for example because the disk was full
+	defer again.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-again.C:
+		case <-g.wake:
+		}
+		g.mu.Lock()
+		if g.at.Index < g.reconciledTo {
+			g.mu.Unlock()
+			continue
+		}
+		touched := g.dirty
+		g.dirty = map[journal.ID]bool{}
+		g.mu.Unlock()
+		for id := range touched {
+			if err := g.member.Host.Reconcile(ctx, g, id); err != nil && ctx.Err() == nil && !errors.Is(err, journal.ErrClosed) {
+				if !errors.Is(err, meta.ErrMerging) && !errors.Is(err, ErrNoQuorum) { // otherwise, only the other servers do not know yet
+					g.member.Log.Error(err.Error())
+				}
+				g.mu.Lock()
+				g.dirty[id] = true
+				g.mu.Unlock()
+				again.Reset(ReconcileRetry)
+			}
+		}
+	}
+}
+
+// Wrote reports whether an entry of the catalog comes from this group's roster. The first version did not record that.
+func (g *Group) Wrote(a *meta.Assignment) bool {
+	return a.MetaGroup == g.ID || a.MetaGroup == 0 && g.left == nil
+}
+
+// Stamp is an entry for the catalog, with the position in the log that the roster has reached.
+func (g *Group) Stamp(e meta.Assignment) *meta.Assignment {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	e.MetaIndex, e.MetaGroup = g.at.Index, g.ID
+	return &e
+}
+
+// maintain keeps the roster up to date, and the groups as it specifies. It also invites new servers.
+func (g *Group) maintain(ctx context.Context) {
+	look := time.NewTicker(pollEvery)
+	defer look.Stop()
+	for kept := false; ; {
+		for _, p := range g.member.present() {
+			switch {
+			case g.IsRemoved(p.Node):
+				if g.IsLeader() {
+					g.net.SendJSON(p.Node, peerrpc.FrameInvite, &invitation{From: g.net.Self, Group: g.ID, InitialVoters: g.initialVoters, Removed: true, Lost: g.Losses.rescuedFrom(p.Node)})
+				}
+			case p.Meta == 0 && (g.IsLeader() || slices.Contains(g.initialVoters, p.Node)):
+				g.net.SendJSON(p.Node, peerrpc.FrameInvite, &invitation{From: g.net.Self, Group: g.ID, InitialVoters: g.initialVoters})
+			case g.hasAbsorbed(p.Meta), g.continues(p.Meta):
+				g.net.SendJSON(p.Node, peerrpc.FrameInvite, &invitation{From: g.net.Self, Group: g.ID, InitialVoters: g.initialVoters, Instead: p.Meta, Leaderless: !g.hasAbsorbed(p.Meta)})
+			}
+		}
+		if g.IsLeader() {
+			g.voters.registerServers(ctx)
+			g.voters.raiseVersion(ctx)
+			g.voters.reconcile()
+		}
+		if !kept && g.Upgraded() {
+			kept = g.Save() == nil // after a restart, streams need not wait until this server has read the log again
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-look.C:
+		}
+	}
+}
+
+// Describe returns the meta group for monitoring.
+func (g *Group) Describe() *sysapi.MetaCluster {
+	m, status := g.member, g.log.Status()
+	c := &sysapi.MetaCluster{
+		Name: m.net.ClusterName(), Replicas: peerrpc.WithoutServer(m.net.DescribeMembers(status, nil), m.net.Self), ClusterSize: len(status.Members.Voters) + len(status.Members.Learners),
+		Quorum: len(status.Members.Voters)/2 + 1, Pending: int(status.Committed - status.Applied), Leads: g.IsLeader(),
+	}
+	if status.Leader != 0 {
+		c.Leader, c.Peer = m.net.ServerName(status.Leader), peerrpc.PeerID(status.Leader)
+	}
+	for _, s := range g.Servers() {
+		if !status.Members.Has(s.Node) && s.Node != m.net.Self { // it has been lost but not removed yet, or it is new
+			c.Replicas = append(c.Replicas, &jsapi.PeerInfo{Name: s.Name, Peer: peerrpc.PeerID(s.Node), Offline: !m.net.IsUp(s.Node)})
+		}
+	}
+	return c
+}

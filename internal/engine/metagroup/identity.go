@@ -1,0 +1,68 @@
+package metagroup
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"math/rand/v2"
+	"path/filepath"
+
+	"dunlin/internal/base/disk"
+	"dunlin/internal/engine/consensus"
+	"dunlin/internal/engine/journal"
+)
+
+const (
+	identityFile  = "identity"
+	identityMagic = "dunlin identity 1\n"
+)
+
+// identity is what a server of a cluster must not forget about itself. It belongs to the disk: a server with an empty
+// disk is a new server.
+type identity struct {
+	Node consensus.Node `json:"node"`
+	// Meta is the server's meta group, 0 while there is none, and Founders are the members with which the group began.
+	Meta          journal.ID       `json:"meta,omitempty"`
+	InitialVoters []consensus.Node `json:"founders,omitempty"`
+	// Left are groups that it belonged to before. They have become part of others.
+	Left []journal.ID `json:"left,omitempty"`
+	// Promised is only used by a server that belongs to no group yet.
+	Promised promise `json:"promised,omitzero"`
+}
+
+func (m *Member) identityPath() string { return filepath.Join(m.Dir, identityFile) }
+
+// loadIdentity reads the identity of this server, or creates one with the given number; 0 means a random one.
+func (m *Member) loadIdentity(node consensus.Node) (*identity, error) {
+	id := new(identity)
+	err := disk.ReadSealed(m.FS, m.identityPath(), identityMagic, id)
+	if !errors.Is(err, fs.ErrNotExist) {
+		return id, err
+	}
+	if id.Node = node; id.Node == 0 {
+		id.Node = RandomNode()
+	}
+	return id, m.saveIdentity(id)
+}
+
+// CheckAlone refuses a folder whose streams are shared with other servers: on its own, this server would miss their
+// decisions, and forget its votes.
+func CheckAlone(fsys disk.FS, dir string) error {
+	id := new(identity)
+	switch err := disk.ReadSealed(fsys, filepath.Join(dir, identityFile), identityMagic, id); {
+	case errors.Is(err, fs.ErrNotExist):
+		return nil
+	case err != nil:
+		return err
+	case id.Meta != 0:
+		return fmt.Errorf("%s belongs to a server of a cluster; bring the cluster block of the configuration back, or name another store_dir", dir)
+	}
+	return nil
+}
+
+func (m *Member) saveIdentity(id *identity) error {
+	return disk.WriteSealed(m.FS, m.identityPath(), identityMagic, id)
+}
+
+// RandomNode returns a random number for a server or replica. Raft reserves 0 and the highest ones.
+func RandomNode() consensus.Node { return consensus.Node(rand.Uint64N(1<<63) + 1) }

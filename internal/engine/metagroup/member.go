@@ -1,0 +1,205 @@
+package metagroup
+
+import (
+	"cmp"
+	"context"
+	"io"
+	"log/slog"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"dunlin/internal/base/disk"
+	"dunlin/internal/base/task"
+	"dunlin/internal/core/meta"
+	"dunlin/internal/engine/catalog"
+	"dunlin/internal/engine/consensus"
+	"dunlin/internal/engine/journal"
+	"dunlin/internal/engine/peerrpc"
+	"dunlin/internal/engine/quota"
+)
+
+// Host is the server of a member. It carries out what the meta group decides.
+type Host interface {
+	// Locker keeps Reconcile from changing anything, for as long as the member changes its group.
+	sync.Locker
+	// Self describes the server, including its free space.
+	Self() peerrpc.Peer
+	// Joined is called when the server has become a member of a group. tasks end when it leaves.
+	Joined(g *Group, tasks *task.Group)
+	// Reconcile makes the server's replica of a stream match the metadata. After an error it is called again.
+	Reconcile(ctx context.Context, g *Group, id journal.ID) error
+	// Abandon closes streams that have continued without this server, which was removed.
+	Abandon(streams []journal.ID)
+}
+
+// Options are what a member needs from its server.
+type Options struct {
+	FS      disk.FS
+	Dir     string
+	Log     *slog.Logger
+	Tasks   *task.Group
+	Catalog *catalog.Catalog
+	Quota   *quota.Server
+	Host    Host
+}
+
+// Member is a server in the meta group. It finds the group, and moves to another one when groups merge or after a
+// rescue.
+type Member struct {
+	Options
+	net     *peerrpc.Network
+	stored  *identity             // as it was read at the start
+	current atomic.Pointer[Group] // nil until this server belongs to a group
+	removed atomic.Bool           // the meta leader has reported that this server was removed
+
+	joining  sync.Mutex // held while this server is joining a group
+	promised promise    // guarded by joining
+
+	mu       sync.Mutex
+	warned   map[consensus.Node]bool // the servers that warnOnce has reported
+	starting journal.ID              // the group that this server is trying to start
+	agreed   chan consensus.Node     // receives the servers that agree to start it
+}
+
+// Open reads the identity of this server, or creates one.
+func Open(o Options, members *peerrpc.Members) (m *Member, err error) {
+	m = &Member{Options: o, warned: map[consensus.Node]bool{}}
+	id := &identity{Node: members.Node, Meta: fixedGroup, InitialVoters: members.InitialVoters}
+	if members.InitialVoters == nil {
+		if id, err = m.loadIdentity(members.Node); err != nil {
+			return nil, err
+		}
+	}
+	m.stored, err = m.finishRescue(id)
+	return m, err
+}
+
+// Node is the number of this server.
+func (m *Member) Node() consensus.Node { return m.stored.Node }
+
+// Start takes part in the server's group, or begins to look for one.
+func (m *Member) Start(n *peerrpc.Network) error {
+	m.net, m.promised = n, m.stored.Promised
+	n.Handle(peerrpc.FrameCommand, m.receiveCommand)
+	n.Handle(peerrpc.FrameBootstrap, m.receiveBootstrap)
+	n.Handle(peerrpc.FrameInvite, m.receiveInvitation)
+	n.HandleSnapshot(peerrpc.SectionMetadata, m.receiveSnapshot)
+	peerrpc.Serve(n, "bring", m.answerImport)
+	peerrpc.Serve(n, "rescue", m.answerRescue)
+	if m.stored.Meta != 0 {
+		return m.joinGroup(m.stored)
+	}
+	m.Tasks.Go("bootstrap", m.bootstrap)
+	return nil
+}
+
+// WasRemoved reports whether the meta leader has told this server that it was removed from the cluster.
+func (m *Member) WasRemoved() bool { return m.removed.Load() }
+
+// NameOf is the name that the metadata has for a server, or "".
+func (m *Member) NameOf(node consensus.Node) string {
+	if g := m.Group(); g != nil {
+		if s := g.Server(node); s != nil {
+			return s.Name
+		}
+	}
+	return ""
+}
+
+// Upgraded is Group.Upgraded; without a group, it is false.
+func (m *Member) Upgraded() bool {
+	g := m.Group()
+	return g != nil && g.Upgraded()
+}
+
+// Lookup is Group.Lookup; without a group, it finds nothing.
+func (m *Member) Lookup(account, name string) *meta.Assignment {
+	if g := m.Group(); g != nil {
+		return g.Lookup(account, name)
+	}
+	return nil
+}
+
+// LatestRevision is the revision of a stream's settings that the meta group has committed; 0 if it does not answer.
+func (m *Member) LatestRevision(ctx context.Context, id journal.ID) uint64 {
+	if g := m.Group(); g != nil && g.CatchUp(ctx) {
+		if latest := g.Stream(id); latest != nil {
+			return latest.SettingsRevision()
+		}
+	}
+	return 0
+}
+
+func (m *Member) receiveCommand(body []byte) error {
+	if g := m.Group(); g != nil {
+		return g.receiveCommand(body)
+	}
+	return nil
+}
+
+func (m *Member) receiveSnapshot(ctx context.Context, text []byte, _ io.ReadCloser) error {
+	if g := m.Group(); g != nil {
+		return g.receiveSnapshot(ctx, text)
+	}
+	return peerrpc.ErrSection
+}
+
+// Group returns the meta group, or nil if the server belongs to none yet. Outside a cluster, m is nil.
+func (m *Member) Group() *Group {
+	if m == nil {
+		return nil
+	}
+	return m.current.Load()
+}
+
+// Describe describes this server, without its streams and its free space.
+func (m *Member) Describe() peerrpc.Peer {
+	p := peerrpc.Peer{Node: m.net.Self, Name: m.net.Name, Cluster: m.net.ClusterName(), Tags: m.net.Tags, Version: meta.Version}
+	if g := m.Group(); g != nil {
+		p.Meta = g.ID
+	}
+	return p
+}
+
+// present lists the servers that are up, including this one, but without its free space.
+func (m *Member) present() []peerrpc.Peer {
+	list := append(m.net.Peers(), m.Describe())
+	slices.SortFunc(list, func(a, b peerrpc.Peer) int { return cmp.Compare(a.Node, b.Node) })
+	return list
+}
+
+// joinGroup makes this server a member of a meta group from now on, including after a restart.
+func (m *Member) joinGroup(id *identity) error {
+	if err := m.saveIdentity(id); err != nil {
+		return err
+	}
+	if old := m.current.Load(); old != nil {
+		old.end()
+	}
+	g, err := openGroup(m, id)
+	if err != nil {
+		return err
+	}
+	m.current.Store(g)
+	g.tasks.Go("reconcile", g.reconcile)
+	g.tasks.Go("membership", g.maintain)
+	g.tasks.Go("merging", g.merger.run)
+	g.tasks.Go("replica counts", g.Placer.maintain)
+	m.Host.Joined(g, g.tasks)
+	return nil
+}
+
+// warnOnce reports a problem with another server, once.
+func (m *Member) warnOnce(node consensus.Node, text string) {
+	m.mu.Lock()
+	known := m.warned[node]
+	m.warned[node] = true
+	m.mu.Unlock()
+	if !known {
+		m.Log.Error(text)
+	}
+}
+
+// fixedGroup is the number of the meta group if the founders are given.
+const fixedGroup journal.ID = 3

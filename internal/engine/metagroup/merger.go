@@ -1,0 +1,279 @@
+package metagroup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"dunlin/internal/core/meta"
+	"dunlin/internal/engine/consensus"
+	"dunlin/internal/engine/journal"
+	"dunlin/internal/engine/peerrpc"
+	"dunlin/internal/proto/jsapi"
+)
+
+// Two groups that meet become one, for example when two clusters that both have streams are connected. The group with
+// the smaller number stays. The other one
+//
+//  1. asks whether a majority of the first one is up,
+//  2. agrees to join it: from then on, its own roster does not change,
+//  3. adds its servers and streams to the first one, and reports when that is complete.
+//
+// Each step can be repeated by any leader. Then the remaining group invites the servers of the other one, whenever it
+// sees one of them. The streams continue all the time, since their groups have their own members.
+
+const (
+	importBytesMax = 256 << 10   // bytes of streams that are added at once, unless a single one has more
+	answerFirst    = time.Second // for the other group to agree; a frame may get lost
+	answerLast     = 8 * time.Second
+	inviteMax      = 5 * time.Second // for the other group to invite this server, when everything is done
+	mergeLate      = time.Minute     // until it is reported that two groups are unable to merge
+)
+
+// importRequest asks a group to take over streams of the group that is joining it.
+type importRequest struct {
+	Into journal.ID   `json:"into"`
+	What *meta.Import `json:"what"`
+}
+
+// importCall is the message that carries an importRequest.
+type importCall struct {
+	Import importRequest `json:"bring"`
+}
+
+type importResponse struct {
+	Imported bool   `json:"brought,omitempty"`
+	Refused  string `json:"refused,omitempty"` // why not
+}
+
+func (m *Member) answerImport(_ consensus.Node, q *importCall) importResponse {
+	refused := m.receiveImport(&q.Import)
+	return importResponse{refused == "", refused}
+}
+
+// merger makes a group join another one.
+type merger struct{ g *Group }
+
+// run joins a group with a smaller number, if there is one. Only the leader does that.
+func (mg *merger) run(ctx context.Context) {
+	look := time.NewTicker(pollEvery)
+	defer look.Stop()
+	var apart, joined time.Time
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-look.C:
+		}
+		if mg.g.IsMerging(); !mg.g.IsLeader() || time.Since(joined) < inviteMax {
+			continue
+		}
+		err, other := mg.joinOther(ctx), mg.foreignPeer()
+		if err == nil && mg.joining() != 0 {
+			joined = time.Now()
+		}
+		switch {
+		case other == nil:
+			apart = time.Time{}
+		case apart.IsZero():
+			apart = time.Now()
+		case time.Since(apart) > mergeLate:
+			apart = time.Now()
+			mg.g.member.Log.Warn(fmt.Sprintf("Server %s keeps streams with other servers than this one. Clients may get two answers until both are joined, which has to wait: %v", other.Name, cmp.Or(err, errOthers)))
+		}
+	}
+}
+
+// joining is the group that this one is joining, 0 for none.
+func (mg *merger) joining() journal.ID {
+	mg.g.mu.Lock()
+	defer mg.g.mu.Unlock()
+	return mg.g.state.Joins
+}
+
+// joinOther takes all the steps to join another group, if there is one.
+func (mg *merger) joinOther(ctx context.Context) error {
+	g := mg.g
+	into := mg.joining()
+	if into == 0 {
+		if into = mg.smallerGroup(); into == 0 {
+			return nil
+		}
+		if !g.Upgraded() {
+			return errOlder
+		}
+		if err := mg.importInto(ctx, into, &meta.Import{Group: g.ID}); err != nil {
+			return err
+		}
+		g.member.Log.Info("Joined the streams of this server with those of other servers: all of them now know all streams")
+		if err := g.Propose(ctx, &meta.Command{Join: into}); err != nil {
+			return err
+		}
+	}
+	for _, part := range mg.export() {
+		if err := mg.importInto(ctx, into, part); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// smallerGroup is the smallest group that another server belongs to, if its number is smaller than this one's.
+func (mg *merger) smallerGroup() (group journal.ID) {
+	for _, p := range mg.g.member.present() {
+		if p.Meta != 0 && p.Meta < cmp.Or(group, mg.g.ID) {
+			group = p.Meta
+		}
+	}
+	return group
+}
+
+// mergeWait is how long calls about the list of streams wait for another group that is silent.
+const mergeWait = 5 * time.Second
+
+// IsMerging reports whether other servers may have streams that this group does not know yet. Calls about the list of
+// streams then wait: both groups would answer, and create the same stream twice. They do not wait for a group without a
+// majority.
+func (g *Group) IsMerging() bool {
+	stranger := g.merger.foreignPeer()
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	switch {
+	case stranger == nil:
+		g.mergeSeen = time.Time{}
+		return false
+	case g.mergeSeen.IsZero():
+		g.mergeSeen = time.Now()
+	}
+	return g.state.Joins != 0 || time.Since(g.mergeSeen) < mergeWait
+}
+
+// foreignPeer is a server of another group, nil if there is none.
+func (mg *merger) foreignPeer() *peerrpc.Peer {
+	for _, p := range mg.g.net.Peers() {
+		if p.Meta != 0 && p.Meta != mg.g.ID && !mg.g.hasAbsorbed(p.Meta) {
+			return &p
+		}
+	}
+	return nil
+}
+
+// extendWait records that the other group is about to merge with this one.
+func (mg *merger) extendWait() {
+	mg.g.mu.Lock()
+	defer mg.g.mu.Unlock()
+	mg.g.mergeSeen = time.Now()
+}
+
+// export is the roster in parts. Streams that are being served come first, so that they will also be served there.
+func (mg *merger) export() (parts []*meta.Import) {
+	g := mg.g
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	st := &g.state
+	part, bytes := &meta.Import{Group: g.ID, Servers: slices.Collect(maps.Values(st.Servers)), Removed: slices.Collect(maps.Keys(st.Removed))}, 0
+	for _, e := range slices.SortedFunc(maps.Values(st.Streams), func(a, b *meta.Assignment) int {
+		return cmp.Or(whether(a.Aside != "")-whether(b.Aside != ""), cmp.Compare(a.ID, b.ID))
+	}) {
+		size := len(jsapi.Encode(e))
+		if bytes += size; bytes > importBytesMax && len(part.Streams) > 0 {
+			parts = append(parts, part)
+			part, bytes = &meta.Import{Group: g.ID}, size
+		}
+		part.Streams = append(part.Streams, e)
+	}
+	part.Complete, part.Joined = true, append(slices.Collect(maps.Keys(st.Joined)), st.Rescued...)
+	return append(parts, part)
+}
+
+var (
+	errOlder     = errors.New("a server has an older version, or one that is down had it")
+	errElsewhere = errors.New("none of their servers can be reached")
+	errOthers    = errors.New("most of those servers cannot be reached, or have an older version")
+	errSilent    = errors.New("their servers do not answer")
+)
+
+// importInto makes another group take over streams, and returns when it has. Since frames may get lost, it repeats its
+// request.
+func (mg *merger) importInto(ctx context.Context, into journal.ID, what *meta.Import) (err error) {
+	for wait := answerFirst; wait <= answerLast && mg.g.IsLeader() && ctx.Err() == nil; wait *= 2 {
+		if err = mg.requestImport(ctx, wait, &importRequest{into, what}); !errors.Is(err, errSilent) {
+			return err
+		}
+	}
+	return errSilent
+}
+
+// requestImport makes one attempt with one server of the other group. If that group has joined another one, any server may know.
+func (mg *merger) requestImport(ctx context.Context, wait time.Duration, b *importRequest) error {
+	ctx, cancel := context.WithTimeout(ctx, wait)
+	defer cancel()
+	others := slices.DeleteFunc(mg.g.member.present(), func(p peerrpc.Peer) bool { return p.Meta == 0 || p.Meta == mg.g.ID })
+	if theirs := slices.DeleteFunc(slices.Clone(others), func(p peerrpc.Peer) bool { return p.Meta != b.Into }); len(theirs) > 0 {
+		others = theirs
+	}
+	if len(others) == 0 {
+		return errElsewhere
+	}
+	err := errSilent
+	peerrpc.Ask(ctx, mg.g.net, []consensus.Node{others[rand.IntN(len(others))].Node}, importCall{*b}, func(_ consensus.Node, f *importResponse) bool {
+		if err = nil; !f.Imported {
+			err = errors.New(cmp.Or(f.Refused, "they have an older version"))
+		}
+		return true
+	})
+	if err == nil {
+		mg.extendWait()
+	}
+	return err
+}
+
+// receiveImport makes this server's group take over the streams of another group that wants to join it. It returns "", or the
+// reason why that failed.
+func (m *Member) receiveImport(b *importRequest) string {
+	g := m.Group()
+	if g == nil || !b.What.Valid() || g.ID != b.Into && !g.hasAbsorbed(b.Into) {
+		return "they belong to another group"
+	}
+	if !g.Upgraded() {
+		return errOlder.Error()
+	}
+	if err := g.Propose(m.Tasks.Context(), &meta.Command{Import: b.What}); err != nil {
+		return err.Error()
+	}
+	return ""
+}
+
+// hasAbsorbed reports whether a group has become part of this one.
+func (g *Group) hasAbsorbed(group journal.ID) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.state.Joined[group]
+}
+
+// switchGroup makes this server a member of the group that its own group has joined.
+func (g *Group) switchGroup(in *invitation) {
+	if !g.leaving.CompareAndSwap(false, true) {
+		return
+	}
+	m := g.member
+	m.Tasks.Go("follow", func(context.Context) {
+		defer g.leaving.Store(false)
+		m.joining.Lock()
+		defer m.joining.Unlock()
+		m.Host.Lock() // no decision of the old group is carried out any more
+		defer m.Host.Unlock()
+		if m.Group() != g {
+			return
+		}
+		err := m.joinGroup(&identity{Node: g.net.Self, Meta: in.Group, InitialVoters: in.InitialVoters, Left: append(slices.Clone(g.left), g.ID)})
+		if err != nil && !errors.Is(err, journal.ErrClosed) {
+			m.Log.Error(fmt.Sprintf("This server cannot join its streams with those of others yet: %v", err))
+		}
+	})
+}

@@ -1,0 +1,132 @@
+package metagroup
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"time"
+
+	"dunlin/internal/core/meta"
+	"dunlin/internal/engine/journal"
+	"dunlin/internal/engine/peerrpc"
+	"dunlin/internal/proto/jsapi"
+)
+
+// Time limits for an order.
+const (
+	proposeTimeout    = 4 * time.Second // until it is given up; clients wait for five seconds
+	leaderlessTimeout = time.Second     // the same if there is no leader
+	proposeRetry      = time.Second     // until it is repeated: it may have been lost together with a leader
+	leaderless        = 20 * time.Millisecond
+)
+
+var ErrNoQuorum = errors.New("most of the servers that manage streams cannot be reached; check whether it was done")
+
+// Propose makes the servers agree on an order, and returns when this server knows the result.
+func (g *Group) Propose(ctx context.Context, cmd *meta.Command) error {
+	g.mu.Lock()
+	cmd.RequestID, cmd.Group, cmd.After = rand.Uint64(), g.ID, g.at.Index
+	g.mu.Unlock()
+	body, err := json.Marshal(cmd)
+	if err != nil {
+		return err
+	}
+	done := make(chan error, 1)
+	g.mu.Lock()
+	if g.failed != nil {
+		g.mu.Unlock()
+		return g.failed
+	}
+	g.waiting[cmd.RequestID] = done
+	g.mu.Unlock()
+	defer func() {
+		g.mu.Lock()
+		delete(g.waiting, cmd.RequestID)
+		g.mu.Unlock()
+	}()
+	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
+	defer cancel()
+	for led := time.Now(); ; {
+		wait := leaderless
+		if g.send(body) {
+			led, wait = time.Now(), proposeRetry
+		} else if time.Since(led) > leaderlessTimeout {
+			return ErrNoQuorum
+		}
+		again := time.NewTimer(wait)
+		select {
+		case err := <-done:
+			again.Stop()
+			return err
+		case <-ctx.Done():
+			again.Stop()
+			return ErrNoQuorum
+		case <-again.C:
+		}
+	}
+}
+
+// send passes an order to the log, on this server or on the one that leads it. It returns false if there is no
+// leader, as far as this server knows.
+func (g *Group) send(body []byte) bool {
+	if g.IsLeader() {
+		_, err := g.log.Propose(body, journal.Control)
+		return err == nil
+	}
+	to := g.log.Leader()
+	return to != 0 && to != g.net.Self && g.net.Send(to, append([]byte{peerrpc.FrameCommand}, body...))
+}
+
+// receiveCommand handles an order that another server has given.
+func (g *Group) receiveCommand(body []byte) error {
+	cmd := new(meta.Command)
+	if err := json.Unmarshal(body, cmd); err != nil {
+		return fmt.Errorf("an order of another server: %w", err)
+	}
+	if g.IsLeader() && (cmd.Group == g.ID || cmd.Group == 0) {
+		_, _ = g.log.Propose(body, journal.Control) // the other server will try again
+	}
+	return nil
+}
+
+// Revise makes the servers agree on the next revision of a stream, which how derives from the last one. If another
+// change comes first, it calls how again.
+func (g *Group) Revise(old *meta.Assignment, how func(old *meta.Assignment) (*meta.Assignment, *jsapi.Error)) (*meta.Assignment, error) {
+	for {
+		next, refused := how(old)
+		if refused != nil {
+			return nil, refused
+		}
+		err := g.Propose(g.member.Tasks.Context(), &meta.Command{Stream: next})
+		now := g.Stream(old.ID)
+		if !errors.Is(err, meta.ErrRevision) || now == nil || now.Deleted || now.Revision == old.Revision {
+			return next, err
+		}
+		old = now
+	}
+}
+
+// RaiseRevision raises the revision of an entry that was just updated above the one in the stream's log, so that the update
+// takes effect. The log is only ahead if the roster has lost revisions: in a rescue, or when the stream was renumbered.
+func (g *Group) RaiseRevision(a *meta.Assignment, logged uint64) (_ *meta.Assignment, err error) {
+	for err == nil && a.SettingsRevision() <= logged {
+		a, err = g.Revise(a, func(old *meta.Assignment) (*meta.Assignment, *jsapi.Error) {
+			next := *old
+			next.Revision++
+			return &next, nil
+		})
+	}
+	return a, err
+}
+
+// DeleteStream makes the servers agree that a stream is deleted.
+func (g *Group) DeleteStream(a *meta.Assignment) error {
+	_, err := g.Revise(a, func(old *meta.Assignment) (*meta.Assignment, *jsapi.Error) {
+		next := *old
+		next.Deleted, next.Revision = true, old.Revision+1
+		return &next, nil
+	})
+	return err
+}

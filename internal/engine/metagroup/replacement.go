@@ -1,0 +1,96 @@
+package metagroup
+
+import (
+	"fmt"
+	"slices"
+
+	"dunlin/internal/core/meta"
+	"dunlin/internal/engine/consensus"
+	"dunlin/internal/engine/peerrpc"
+)
+
+// isNamesake reports whether another member has the name and the cluster of this server.
+func (ls *Losses) isNamesake(s *meta.Server) bool {
+	m := ls.g.member
+	return s.Node != m.net.Self && s.Name == m.net.Name && s.Cluster == m.net.ClusterName()
+}
+
+// removedNamesakes returns the removed members that had the name of this server.
+func (ls *Losses) removedNamesakes() (nodes []consensus.Node) {
+	ls.g.mu.Lock()
+	former := ls.g.state.Former // only appended to
+	ls.g.mu.Unlock()
+	for _, s := range former {
+		if ls.isNamesake(s) {
+			nodes = append(nodes, s.Node)
+		}
+	}
+	return nodes
+}
+
+// MissingReplicas explains which replicas this server should have and lacks, and what to do; "" if there are none.
+// unopened reports whether the server should serve a stream, but has not opened it.
+func (ls *Losses) MissingReplicas(unopened func(*meta.Assignment) bool) string {
+	g := ls.g
+	m, streams, members := g.member, g.Streams(), g.log.Status().Members
+	votes := func(node consensus.Node) bool {
+		return slices.Contains(members.Voters, node) || slices.Contains(members.Outgoing, node)
+	}
+	for _, old := range g.Servers() {
+		if !ls.isNamesake(old) || m.net.IsUp(old.Node) {
+			continue
+		}
+		what := "its vote in the meta group"
+		if names := namesOf(streams, func(s *meta.Assignment) bool { return s.ReplicaOn(old.Node) != nil }); names != "" {
+			what = "its replicas of " + names
+		} else if !votes(old.Node) {
+			continue
+		}
+		return fmt.Sprintf("this server has a different store_dir from the earlier server %q, and lacks %s. Stop no other server. "+
+			"Restore the old store_dir, or if it is lost, run: nats server cluster peer-remove %s", old.Name, what, peerrpc.PeerID(old.Node))
+	}
+	replaced := ls.removedNamesakes()
+	if names := namesOf(streams, func(s *meta.Assignment) bool { return ls.awaitsReplacement(s, replaced) }); names != "" {
+		return fmt.Sprintf("a removed server's replicas of %s have not been replaced yet. Stop no other server. "+
+			"If this persists, check their placement and leader with nats stream info", names)
+	}
+	if slices.ContainsFunc(replaced, votes) {
+		return "a removed server with this name still has a vote in the meta group. Stop no other server until it has been replaced"
+	}
+	for _, s := range streams {
+		if s.InitialVoters != nil && s.Aside == "" && s.ReplicaOn(m.net.Self) != nil && unopened(s) {
+			return fmt.Sprintf("JetStream stream '%s > %s' is not current", s.Account, s.Config.Name)
+		}
+	}
+	return ""
+}
+
+// awaitsReplacement reports whether a stream still counts on a removed server, and that concerns this one: the removed
+// server had its name, or this one is taking over the replica. A stream without any other replica is lost, so waiting
+// would not help.
+func (ls *Losses) awaitsReplacement(s *meta.Assignment, namesakes []consensus.Node) bool {
+	if s.InitialVoters == nil || s.Aside != "" {
+		return false
+	}
+	had := s.Replicas
+	if s.Move != nil {
+		had = s.Move.From
+	}
+	self := ls.g.net.Self
+	takesOver := s.ReplicaOn(self) != nil && !slices.ContainsFunc(had, func(c meta.ReplicaRef) bool { return c.Server == self })
+	waits := slices.ContainsFunc(had, func(c meta.ReplicaRef) bool {
+		return slices.Contains(namesakes, c.Server) || takesOver && ls.g.IsRemoved(c.Server)
+	})
+	return waits && slices.ContainsFunc(had, func(c meta.ReplicaRef) bool { return !ls.isGone(c.Server) })
+}
+
+// namesOf lists some of the streams that match; "" if none does.
+func namesOf(streams []*meta.Assignment, matches func(*meta.Assignment) bool) string {
+	var names []string
+	for _, s := range streams {
+		if matches(s) {
+			names = append(names, "'"+s.Account+" > "+s.Config.Name+"'")
+		}
+	}
+	return abbreviate(names)
+}

@@ -1,0 +1,134 @@
+package metagroup_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"dunlin/internal/base/disk"
+	"dunlin/internal/engine/consensus"
+	"dunlin/internal/engine/jetstream"
+	"dunlin/internal/testkit/streamtest"
+)
+
+// TestDisksAreReplacedInTurn: an operator replaces every disk, does what the health check says, and goes on as soon as
+// it passes.
+func TestDisksAreReplacedInTurn(t *testing.T) {
+	for name, replicas := range map[string]int{"no stream": 0, "three replicas": 3} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f := &streamtest.Cluster{T: t, Servers: map[consensus.Node]*streamtest.Server{}, Finds: true}
+				defer f.KillAll()
+				for self := range consensus.Node(3) {
+					f.Start(self+1, disk.NewMem())
+				}
+				if replicas > 0 {
+					f.Until("$JS.API.STREAM.CREATE.S", `{"name":"S","subjects":["s"],"num_replicas":3}`, `"did_create":true`)
+					f.Expect("s", "message", `"seq":1`)
+				}
+				time.Sleep(2 * time.Second)
+				for old := consensus.Node(1); old <= 3; old++ {
+					f.Kill(old)
+					f.Start(old+10, disk.NewMem())
+					healthy, reason := f.BecomesHealthy(old+10, 4*time.Second)
+					_, peer, found := strings.Cut(reason, "nats server cluster peer-remove ")
+					if healthy || !found || replicas > 0 && !strings.Contains(reason, "'A > S'") {
+						t.Fatalf("server %d with an empty disk is healthy: %t; %s", old, healthy, reason)
+					}
+					if answer := f.Decider().System("SERVER.REMOVE", fmt.Sprintf(`{"peer_id":%q}`, peer)); !strings.Contains(answer, `"success":true`) {
+						t.Fatal(answer)
+					}
+					if healthy, reason = f.BecomesHealthy(old+10, 10*time.Second); !healthy {
+						t.Fatalf("server %d after the old one was removed: %s", old, reason)
+					}
+				}
+				f.Until("$JS.API.STREAM.CREATE.T", `{"name":"T","num_replicas":3}`, `"did_create":true`)
+				if replicas > 0 {
+					f.Becomes("S", 1, "S1", "S2", "S3")
+				}
+			})
+		})
+	}
+}
+
+// TestHealthBeforeTheRosterArrives: a server with an empty disk knows the meta leader long before it has the roster.
+func TestHealthBeforeTheRosterArrives(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := &streamtest.Cluster{T: t, Servers: map[consensus.Node]*streamtest.Server{}, Finds: true}
+		defer f.KillAll()
+		for self := range consensus.Node(3) {
+			f.Start(self+1, disk.NewMem())
+		}
+		f.Until("$JS.API.STREAM.CREATE.S", `{"name":"S","subjects":["s"],"num_replicas":3}`, `"did_create":true`)
+		f.Kill(3)
+		f.Mu.Lock()
+		f.Drop = func(to consensus.Node, frame []byte) bool { // heartbeats are shorter than orders
+			return to == 13 && frame[0] == consensus.FrameKind && len(frame) > 150
+		}
+		f.Mu.Unlock()
+		f.Start(13, disk.NewMem())
+		if healthy, reason := f.BecomesHealthy(13, 5*time.Second); healthy || !strings.Contains(reason, "not current with the meta leader") {
+			t.Errorf("healthy: %t; %s", healthy, reason)
+		}
+	})
+}
+
+// TestHealthAfterTheOnlyReplicaIsLost: once the operator has accepted the loss, the new server is healthy.
+func TestHealthAfterTheOnlyReplicaIsLost(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := &streamtest.Cluster{T: t, Servers: map[consensus.Node]*streamtest.Server{}, Finds: true}
+		defer f.KillAll()
+		for self := range consensus.Node(3) {
+			f.Start(self+1, disk.NewMem())
+		}
+		f.Until("$JS.API.STREAM.CREATE.S", `{"name":"S","subjects":["s"]}`, `"did_create":true`)
+		_, old := f.Expect("s", "message", `"seq":1`)
+		time.Sleep(time.Second)
+		f.Kill(old)
+		f.Start(old+10, disk.NewMem())
+		if healthy, reason := f.BecomesHealthy(old+10, 4*time.Second); healthy || !strings.Contains(reason, "'A > S'") {
+			t.Fatalf("healthy: %t; %s", healthy, reason)
+		}
+		f.Decider().System("SERVER.REMOVE", fmt.Sprintf(`{"peer":"S%d"}`, old))
+		if healthy, reason := f.BecomesHealthy(old+10, 10*time.Second); !healthy {
+			t.Error(reason)
+		}
+	})
+}
+
+// TestHealthAfterARestartDuringAReplacement: the new server still knows that its name had replicas, although the old
+// member has been removed. Here they cannot be replaced, because the new server lacks the stream's tag.
+func TestHealthAfterARestartDuringAReplacement(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := &streamtest.Cluster{T: t, Servers: map[consensus.Node]*streamtest.Server{}, Finds: true}
+		defer f.KillAll()
+		f.Options = func(o *jetstream.Options) {
+			if o.Members.Node < 10 {
+				o.Members.Tags = []string{"ssd"}
+			}
+		}
+		for self := range consensus.Node(3) {
+			f.Start(self+1, disk.NewMem())
+		}
+		f.Until("$JS.API.STREAM.CREATE.S", `{"name":"S","num_replicas":3,"placement":{"tags":["ssd"]}}`, `"did_create":true`)
+		time.Sleep(2 * time.Second) // until all servers are in the roster
+		f.Kill(3)
+		time.Sleep(5 * time.Second)
+		if answer := f.Decider().System("SERVER.REMOVE", `{"peer":"S3"}`); !strings.Contains(answer, `"success":true`) {
+			t.Fatal(answer)
+		}
+		fs := disk.NewMem()
+		for start := range 2 {
+			f.Start(13, fs)
+			if healthy, reason := f.BecomesHealthy(13, 5*time.Second); healthy || !strings.Contains(reason, "have not been replaced yet") {
+				t.Fatalf("start %d: healthy: %t; %s", start+1, healthy, reason)
+			}
+			if err := f.All()[13].Engine.MetaGroup().Save(); err != nil { // so that the next start does not replay the removal
+				t.Fatal(err)
+			}
+			fs = f.Kill(13)
+		}
+	})
+}

@@ -1,0 +1,205 @@
+package metagroup
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"path/filepath"
+	"slices"
+
+	"dunlin/internal/base/disk"
+	"dunlin/internal/core/meta"
+	"dunlin/internal/engine/consensus"
+	"dunlin/internal/engine/journal"
+	"dunlin/internal/engine/peerrpc"
+)
+
+var (
+	errQuorum  = errors.New("raft: rescue quorum must be between 1 and current quorum")
+	errEnough  = errors.New("most of the servers that manage streams are available, and will soon elect a leader")
+	errMerging = errors.New("the servers are about to join others; connect these again")
+)
+
+// Rescue makes the remaining servers continue, if there are as many as the operator says. It returns how many were
+// needed before.
+func (g *Group) Rescue(ctx context.Context, quorum int) (needed int, err error) {
+	m, voters := g.member, g.log.Status().Members.Voters
+	needed = len(voters)/2 + 1
+	here := slices.DeleteFunc(m.present(), func(p peerrpc.Peer) bool { return p.Meta != g.ID })
+	var others []consensus.Node
+	for _, p := range here {
+		if p.Version < meta.Version {
+			return 0, fmt.Errorf("server %s has an older version; upgrade it first", p.Name)
+		}
+		if p.Node != m.net.Self {
+			others = append(others, p.Node)
+		}
+	}
+	switch {
+	case quorum > needed:
+		return 0, errQuorum
+	case g.merger.smallerGroup() != 0:
+		return needed, nil // another server was faster, and will invite this one
+	}
+	first, mine := m.net.Self, g.log.Last()
+	seen := map[consensus.Node]bool{m.net.Self: true}
+	answers := 1
+	peerrpc.Ask(ctx, g.net, others, rescueRequest{Group: g.ID}, func(from consensus.Node, f *rescueResponse) bool {
+		if f.Last == nil {
+			return false // it has just joined another group
+		}
+		answers++
+		for _, n := range append(f.Sees, from) {
+			seen[n] = true
+		}
+		if c := cmp.Or(cmp.Compare(f.Last.Term, mine.Term), cmp.Compare(f.Last.Index, mine.Index), cmp.Compare(first, from)); c > 0 {
+			first, mine = from, *f.Last
+		}
+		return false
+	})
+	there := 0
+	for _, n := range voters {
+		there += whether(seen[n])
+	}
+	switch {
+	case there >= needed:
+		return 0, errEnough
+	case answers < quorum:
+		return 0, fmt.Errorf("%d servers were to go on, and %d can be reached", quorum, answers)
+	case first != m.net.Self:
+		err = fmt.Errorf("server %s, which knows most, does not answer; try again", m.net.ServerName(first))
+		peerrpc.Ask(ctx, g.net, []consensus.Node{first}, rescueRequest{g.ID, true}, func(_ consensus.Node, f *rescueResponse) bool {
+			if err = nil; f.Refused != "" {
+				err = errors.New(f.Refused)
+			}
+			return true
+		})
+		return needed, err // it will invite this one
+	}
+	return needed, g.startRescueGroup()
+}
+
+// rescueRequest asks a server how far its log of a group goes.
+type rescueRequest struct {
+	Group journal.ID `json:"rescue"`
+	Begin bool       `json:"begin,omitempty"` // start the new group instead, because this server's log is the longest
+}
+
+type rescueResponse struct {
+	Last    *journal.Position `json:"knows,omitempty"`   // the end of the log; nil if the server belongs to another group
+	Sees    []consensus.Node  `json:"sees,omitempty"`    // the servers that it can reach
+	Refused string            `json:"refused,omitempty"` // why it has not started the new group
+}
+
+// answerRescue answers a server that is about to rescue a group.
+func (m *Member) answerRescue(_ consensus.Node, q *rescueRequest) (r rescueResponse) {
+	switch g := m.Group(); {
+	case g == nil || g.ID != q.Group: // this server has joined another group
+	case !q.Begin:
+		r.Last, r.Sees = new(g.log.Last()), m.net.Others()
+	default:
+		if err := g.startRescueGroup(); err != nil {
+			r.Refused = err.Error()
+		}
+	}
+	return r
+}
+
+// startRescueGroup makes this server begin a group that continues where the last one ended. After a crash, either the old or
+// the new group exists: see rescued.
+func (g *Group) startRescueGroup() error {
+	m := g.member
+	m.joining.Lock()
+	defer m.joining.Unlock()
+	m.Host.Lock() // no decision of the old group is carried out any more
+	defer m.Host.Unlock()
+	if m.Group() != g {
+		return nil // another server was faster
+	}
+	saved, err := g.rescueState()
+	if err != nil {
+		return err
+	}
+	g.saving.Lock()
+	err = disk.WriteSealed(m.FS, g.path(), metaMagic, saved)
+	g.replaced = err == nil
+	g.saving.Unlock()
+	if err != nil {
+		return err
+	}
+	m.Log.Warn("Continuing without the lost servers. Remove each of them with nats server cluster peer-remove")
+	if err := m.joinGroup((&identity{Node: g.net.Self, Meta: g.ID, Left: g.left}).with(saved)); err != nil {
+		return err
+	}
+	m.Tasks.Go("first election", m.Group().log.Campaign)
+	return nil
+}
+
+// rescueState is the roster for a group that continues without a majority. It includes all orders that this server
+// has, because some of them may have been committed without this server knowing.
+func (g *Group) rescueState() (*savedState, error) {
+	g.mu.Lock()
+	old, err := g.snapshot()
+	g.mu.Unlock()
+	if err != nil {
+		return nil, err
+	}
+	st, err := meta.DecodeState(old.State)
+	if err != nil {
+		return nil, err
+	}
+	at := old.At.Index
+	err = g.log.Rest(at, func(p journal.Position, body []byte) {
+		cmd := new(meta.Command)
+		if json.Unmarshal(body, cmd) == nil {
+			_, _ = st.Apply(p.Index, cmd) // it may be refused, as always
+		}
+		at = p.Index
+	})
+	if err != nil {
+		return nil, err
+	}
+	if st.Joins != 0 {
+		return nil, errMerging
+	}
+	st.Version, st.Rescued = meta.Version, append(st.Rescued, g.ID)
+	text, err := json.Marshal(&st)
+	return &savedState{
+		Group: smallerThan(g.ID), At: journal.Position{Index: at + 1, Term: 1}, Members: &consensus.Members{Voters: []consensus.Node{g.net.Self}},
+		State: text, Instead: g.ID,
+	}, err
+}
+
+// continues reports whether this group has replaced another one that had lost most of its servers.
+func (g *Group) continues(group journal.ID) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return slices.Contains(g.state.Rescued, group)
+}
+
+// smallerThan returns a random number for a group that the group id will join. The lowest numbers are reserved.
+func smallerThan(id journal.ID) journal.ID {
+	const reserved = 100
+	if id <= 2*reserved {
+		return journal.ID(RandomNode())
+	}
+	return reserved + journal.ID(rand.Uint64N(uint64(id)-reserved))
+}
+
+// with is the server's identity when it continues with a roster that it has written.
+func (id *identity) with(saved *savedState) *identity {
+	return &identity{Node: id.Node, Meta: saved.Group, InitialVoters: saved.Members.Voters, Left: append(slices.Clone(id.Left), id.Meta)}
+}
+
+// finishRescue completes a rescue that a crash has interrupted after the roster was written, but before the identity was.
+func (m *Member) finishRescue(id *identity) (*identity, error) {
+	saved := new(savedState)
+	if err := disk.ReadSealed(m.FS, filepath.Join(m.Dir, metaFile), metaMagic, saved); err != nil || saved.Instead == 0 || saved.Instead != id.Meta || saved.Members == nil {
+		return id, nil // openGroup reports what is wrong
+	}
+	id = id.with(saved)
+	return id, m.saveIdentity(id)
+}

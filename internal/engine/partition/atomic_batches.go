@@ -1,0 +1,202 @@
+package partition
+
+import (
+	"cmp"
+	"sync/atomic"
+	"time"
+
+	"dunlin/internal/core/stream"
+	"dunlin/internal/engine/quota"
+	"dunlin/internal/proto/jsapi"
+	"dunlin/internal/proto/wire"
+)
+
+const (
+	batchesOpen    = 50
+	batchesTotal   = 1000
+	batchMsgs      = 1000
+	batchTimeout   = 10 * time.Second
+	batchBytesMax  = commandBytesMax - 4<<10 // the log still accepts it together with what the command already contains
+	batchingFactor = 4                       // how many times larger the open batches of all streams may be than one inbox
+)
+
+func batchTimeoutOf(b *quota.Batching) time.Duration { return cmp.Or(max(0, b.Timeout), batchTimeout) }
+
+// openBatches counts the open batches of all streams, and their bytes.
+type openBatches struct {
+	batches, bytes atomic.Int64
+	fast           atomic.Int64 // fast ones
+}
+
+// batchLimits are the current limits.
+func (e *Env) batchLimits() stream.BatchLimits {
+	b := &e.Quota.Limits().Batching
+	limits := stream.BatchLimits{
+		Open: cmp.Or(max(0, b.Open), batchesOpen), Msgs: cmp.Or(max(0, b.Msgs), batchMsgs), Bytes: batchBytesMax,
+		Room: int(batchingFactor*e.BufferedBytes - e.openBatches.bytes.Load()), Timeout: batchTimeoutOf(b),
+	}
+	if e.openBatches.batches.Load() >= int64(cmp.Or(max(0, b.Total), batchesTotal)) {
+		limits.Open = 0
+	}
+	return limits
+}
+
+// batching keeps a partition's open atomic and fast batches. The inbox's lock guards its fields.
+type batching struct {
+	p     *Partition
+	open  stream.Batches
+	fast  stream.FastBatches
+	due   int64 // when one may expire; 0 if none is open
+	notes []batchNote
+}
+
+// batchNote is something that the loop has to publish about a batch: an answer to one of its messages, with a reply
+// subject, or that the batch was abandoned, with an id. Their text is in the inbox.
+type batchNote struct {
+	reply, id span
+	err       *jsapi.Error // nil: the message was accepted
+	abandoned string
+	body      span              // the answer, if there is one
+	done      *stream.FastBatch // it has ended
+}
+
+// wholeBatch is a batch in a command whose last message requests an answer.
+type wholeBatch struct {
+	replyRef
+	id   string
+	msgs int
+}
+
+// countBatches runs f, which may begin and end batches, and updates the counts. The caller holds the inbox's lock.
+func (e *Env) countBatches(open *stream.Batches, f func()) {
+	batches, bytes := open.Len(), open.Bytes()
+	f()
+	if n := open.Len() - batches; n != 0 {
+		e.openBatches.batches.Add(int64(n))
+	}
+	e.openBatches.bytes.Add(int64(open.Bytes() - bytes))
+}
+
+// addAtomic accepts a message with a header if it belongs to an atomic batch. It leaves other messages to the log, and
+// also those that the log will refuse. The caller holds the inbox's lock.
+func (bs *batching) addAtomic(w *batch, subject []byte, m *wire.Msg) bool {
+	p := bs.p
+	config := p.Assignment().Config
+	if !config.AllowAtomic || config.Sealed || config.MaxMsgSize >= 0 && len(m.Body) > int(config.MaxMsgSize) || !bs.supportsAtomic() {
+		return false
+	}
+	member, ok := jsapi.ReadBatchMember(m.Body[:m.Header])
+	if !ok {
+		return false
+	}
+	in, e, now := &p.inbox, p.env, p.now()
+	limits := e.batchLimits()
+	var a stream.Addition
+	e.countBatches(&bs.open, func() {
+		a = bs.open.Add(now, &limits, &member, subject, stored(m.Body[:m.Header]), m.Body[m.Header:])
+	})
+	if bs.due == 0 && bs.open.Len() > 0 {
+		bs.due = now + int64(limits.Timeout)
+	}
+	if whole := a.Whole; whole != nil {
+		before := len(w.command)
+		w.command = stream.AddTogether(w.command, whole.Messages)
+		in.held += int64(len(w.command) - before)
+		if len(m.Reply) > 0 {
+			w.whole = append(w.whole, wholeBatch{w.addReply(w.n, m.Reply), whole.ID, whole.Msgs})
+		}
+		w.n++
+		whole.Free()
+		return true
+	}
+	if len(in.text) > inputBytesMax {
+		return true
+	}
+	if len(m.Reply) > 0 {
+		bs.notes = append(bs.notes, batchNote{reply: in.put(m.Reply), err: a.Refused})
+	}
+	if a.Abandoned != "" {
+		bs.notes = append(bs.notes, batchNote{id: in.put(member.ID), abandoned: a.Abandoned})
+	}
+	return true
+}
+
+// answer answers messages of atomic batches, and gives up expired batches. It runs in the loop.
+func (bs *batching) answer(now int64) {
+	p := bs.p
+	w := &p.loop.work
+	for i := range w.notes {
+		n := &w.notes[i]
+		switch {
+		case n.abandoned != "":
+			bs.adviseAbandoned(string(w.text[n.id.from:n.id.to]), n.abandoned)
+		case p.replica.Machine.Config().NoAck:
+		case n.err != nil:
+			p.out.refuse(w.text[n.reply.from:n.reply.to], n.err)
+		case n.done != nil:
+			bs.endFast(w.text[n.reply.from:n.reply.to], n.done)
+		default:
+			p.out.send(w.text[n.reply.from:n.reply.to], nil, nil, w.text[n.body.from:n.body.to])
+		}
+	}
+	if w.batchDeadline == 0 || w.batchDeadline > now {
+		return
+	}
+	timeout := batchTimeoutOf(&p.env.Quota.Limits().Batching)
+	var ids []string
+	in := &p.inbox
+	in.mu.Lock()
+	p.env.countBatches(&bs.open, func() { ids, bs.due = bs.open.Expire(now, timeout) })
+	fast := bs.fast.Len()
+	if due := bs.fast.Expire(now, timeout); due > 0 && (bs.due == 0 || due < bs.due) {
+		bs.due = due
+	}
+	p.env.countFast(bs.fast.Len() - fast)
+	w.batchDeadline = bs.due
+	in.mu.Unlock()
+	for _, id := range ids {
+		bs.adviseAbandoned(id, jsapi.AbandonTimeout)
+	}
+}
+
+func (bs *batching) adviseAbandoned(id, reason string) {
+	p := bs.p
+	p.Tenant.Client.Publish(jsapi.SubjectBatchAbandoned+p.Name, "", nil, jsapi.Encode(&jsapi.BatchAbandoned{
+		Event: NewEvent(jsapi.TypeBatchAbandoned), Stream: p.Name, Domain: p.env.Domain, BatchID: id, Reason: reason,
+	}))
+}
+
+// drop forgets the open batches, because another server leads the stream.
+func (bs *batching) drop() { bs.allow(&jsapi.StreamConfig{}) }
+
+// allow forgets the open batches of kinds that the configuration does not allow.
+func (bs *batching) allow(config *jsapi.StreamConfig) {
+	in := &bs.p.inbox
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	if !config.AllowAtomic {
+		bs.p.env.countBatches(&bs.open, bs.open.Clear)
+	}
+	if !config.AllowBatched {
+		bs.p.env.countFast(-bs.fast.Len())
+		bs.fast.Clear()
+	}
+}
+
+// acknowledge answers the clients whose batches were in a command.
+func (bs *batching) acknowledge(b *batch, out *stream.Outcome) {
+	for i := range b.whole {
+		w := &b.whole[i]
+		r := &out.Results[w.n]
+		if r.Err != nil {
+			bs.p.out.refuse(b.reply(w.replyRef), r.Err)
+			continue
+		}
+		bs.sendAck(b.reply(w.replyRef), w.id, r.Seq, uint64(w.msgs))
+	}
+}
+
+// supportsAtomic reports whether the stream's log may contain batches. A server of the last release would stop at one.
+func (bs *batching) supportsAtomic() bool {
+	return !bs.p.Replicated() || bs.p.env.metadata.Upgraded()
+}

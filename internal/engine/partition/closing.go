@@ -1,0 +1,90 @@
+package partition
+
+import (
+	"fmt"
+
+	"dunlin/internal/core/consumer"
+	"dunlin/internal/engine/replica"
+	"dunlin/internal/proto/jsapi"
+)
+
+// close closes a stream whose account may no longer use it. Afterwards, its files contain everything from the log.
+func (p *Partition) close(why *jsapi.Error) error {
+	p.stepDown(consumer.LeadershipChange, why)
+	p.ended = why
+	p.env.scheduler.Set(p, 0)
+	p.Tenant.Quota.Count(&p.Usage, p.Assignment().Config, 0, 0)
+	err := p.replica.Close()
+	if err != nil {
+		p.env.Log.Warn(fmt.Sprintf("Stream %q was not closed cleanly: %v", p.Name, err))
+	}
+	return err
+}
+
+// Close closes a partition that no client has used, even if it is offline.
+func (p *Partition) Close() (err error) {
+	end := func() { err = p.close(jsapi.ErrNotEnabledForAccount) }
+	p.ask(end, func(*jsapi.Error) { end() })
+	return err
+}
+
+// CloseAfter stops the stream from accepting anything, waits for its pending commands, and closes it. Unless last is nil,
+// the loop calls it just before that. If it fails, a stream without a group stays open and continues.
+func (p *Partition) CloseAfter(last func(*replica.Replica) error) error {
+	p.unsubscribe()
+	done := make(chan error, 1)
+	finish := func() {
+		var err error
+		if last != nil {
+			err = last(p.replica)
+		}
+		if err != nil && !p.Replicated() {
+			p.resume()
+		} else {
+			_ = p.close(jsapi.ErrClusterNotAvail) // it has logged any error
+			p.Tenant.Forget(p)
+		}
+		done <- err
+	}
+	p.enqueue(nil, op{run: func() { p.leader.stop(finish) }, refuse: func(*jsapi.Error) { finish() }})
+	select {
+	case err := <-done:
+		return err
+	case <-p.env.Tasks.Context().Done():
+		return ErrStopping
+	}
+}
+
+// resume puts a stream that was about to be closed back into service. It runs in the loop.
+func (p *Partition) resume() {
+	p.resubscribe()
+	if p.leader != nil && p.ended == nil {
+		p.leader.wakeConsumers()
+	}
+}
+
+// Delete ends a partition whose stream was deleted, and removes its data.
+func (p *Partition) Delete() {
+	p.unsubscribe()
+	p.ask(p.delete, func(*jsapi.Error) { p.delete() })
+}
+
+// delete ends a deleted stream, and removes its data. It runs in the loop.
+func (p *Partition) delete() {
+	if l := p.leader; l != nil {
+		for _, c := range l.consumers() {
+			if !c.Saved.Config.Direct {
+				p.Tenant.adviseConsumer("delete", c)
+			}
+		}
+		l.deleteSources()
+	}
+	p.stepDown(consumer.ConsumerDeleted, jsapi.ErrStreamNotFound)
+	p.ended = jsapi.ErrStreamNotFound
+	p.env.scheduler.Set(p, 0)
+	p.out.pub.FlushAll()
+	p.Tenant.Quota.Count(&p.Usage, p.Assignment().Config, 0, 0)
+	if err := p.replica.Delete(); err != nil {
+		p.env.Log.Warn(fmt.Sprintf("Files of the deleted stream %q are left behind: %v", p.Name, err))
+	}
+}

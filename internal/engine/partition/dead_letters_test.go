@@ -1,0 +1,69 @@
+package partition_test
+
+import (
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"dunlin/internal/base/disk"
+	"dunlin/internal/proto/jsapi"
+	"dunlin/internal/testkit/streamtest"
+)
+
+// TestDeadLetters has a worker that fails, gives up or is too late. Each message arrives in the other stream once, even
+// if the server stops before it knows that.
+func TestDeadLetters(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := streamtest.Start(t, disk.NewMem())
+		w.Api("STREAM.CREATE.DEAD", `{"name":"DEAD","subjects":["dead.>"],"duplicate_window":3600000000000}`, nil)
+		w.Api("STREAM.CREATE.S", `{"name":"S","subjects":["s.>"],"retention":"workqueue","max_age":600000000000,"metadata":{"dunlin.dead_letter":"dead.jobs"}}`, nil)
+		if answer := w.Call("$JS.API.CONSUMER.CREATE.S.c", `{"stream_name":"S","config":{"durable_name":"c","ack_policy":"explicit","metadata":{"dunlin.dead_letter":"s.dead"}}}`); !strings.Contains(answer, "which the consumer itself reads") {
+			t.Errorf("letters to the consumer itself: %s", answer)
+		}
+		w.Api("CONSUMER.CREATE.S.c", `{"stream_name":"S","config":{"durable_name":"c","ack_policy":"explicit","ack_wait":1000000000,"max_deliver":2}}`, nil)
+		for _, job := range []string{"spoilt", "ended", "done", "late"} {
+			w.Publish("s."+job, "Nats-Msg-Id: "+job+"\r\nCustomer: ann", job)
+		}
+		replies := w.Take(3)
+		w.Call(replies["ended"], "+TERM no such customer")
+		w.Call(replies["done"], "+ACK")
+		time.Sleep(1100 * time.Millisecond)
+		w.Take(1)
+		time.Sleep(1100 * time.Millisecond) // nobody acknowledges that delivery either
+		synctest.Wait()
+
+		dead := func(want int) {
+			t.Helper()
+			var info jsapi.StreamInfoResponse
+			if w.Api("STREAM.INFO.DEAD", "", &info); info.State.Msgs != uint64(want) {
+				t.Errorf("there are %d dead letters, and not %d", info.State.Msgs, want)
+			}
+		}
+		dead(2)
+		w.Stop()
+		w = streamtest.Start(t, w.Fs)
+		defer w.Stop()
+		time.Sleep(11 * time.Minute) // "late" expires while the stream is idle
+		synctest.Wait()
+		dead(3)
+		for subject, want := range map[string]string{"spoilt": "max_deliver", "ended": "terminated", "late": "expired"} {
+			found := false
+			for seq := 1; seq <= 3; seq++ {
+				header := w.Header("DEAD", seq)
+				if !strings.Contains(header, "Dunlin-Dead-Subject: s."+subject+"\r\n") {
+					continue
+				}
+				found = true
+				for _, field := range []string{"Dunlin-Dead-Reason: " + want, "Dunlin-Dead-Stream: S", "Dunlin-Dead-Consumer: c", "Customer: ann"} {
+					if !strings.Contains(header, field+"\r\n") {
+						t.Errorf("the letter of %s has no %q:\n%s", subject, field, header)
+					}
+				}
+			}
+			if !found {
+				t.Errorf("there is no letter of %s", subject)
+			}
+		}
+	})
+}

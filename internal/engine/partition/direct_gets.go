@@ -1,0 +1,326 @@
+package partition
+
+import (
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"dunlin/internal/core/sublist"
+	"dunlin/internal/proto/jsapi"
+	"dunlin/internal/proto/wire"
+)
+
+// directGets is how the servers of a cluster answer direct gets of a stream. The leader does that. While there is none, the
+// others receive them as one queue group, so that clients wait for the next leader instead of getting an error. A
+// former leader continues for a moment, until all servers know the next one. A follower first asks the leader what has
+// been committed, once for all gets that have arrived in the meantime, and applies that. The client therefore sees
+// everything that was acknowledged before its request.
+//
+// In the same way, every server could answer the clients near it. But the question costs more than passing a small
+// message on to the leader and its answer back, for the leader as well.
+type directGets struct {
+	p            *Partition
+	waitingBytes atomic.Int64 // the size of the unanswered gets
+
+	mu      sync.Mutex
+	subs    []*sublist.Sub
+	stopped bool      // the stream has ended here
+	queued  *getQueue // to be answered after the next question
+}
+
+// getQueue are waiting direct gets, with their text.
+type getQueue struct {
+	list []get
+	text []byte
+}
+
+type get struct{ subject, reply, header, body span }
+
+var getQueues = sync.Pool{New: func() any { return new(getQueue) }}
+
+const getsKept = 64 << 10 // bytes of text that a list keeps for the next one
+
+func (g *getQueue) put(text []byte) span {
+	from := uint32(len(g.text))
+	g.text = append(g.text, text...)
+	return span{from, uint32(len(g.text))}
+}
+
+func (g *getQueue) at(s span) []byte { return g.text[s.from:s.to] }
+
+func (g *getQueue) add(m *wire.Msg) {
+	g.list = append(g.list, get{g.put(m.Subject), g.put(m.Reply), g.put(m.Body[:m.Header]), g.put(m.Body[m.Header:])})
+}
+
+// size is how much they count towards directWaiting while they wait.
+func (g *getQueue) size() int64 { return int64(len(g.text) + directSize*len(g.list)) }
+
+func (g *getQueue) free() {
+	if cap(g.text) <= getsKept {
+		g.list, g.text = g.list[:0], g.text[:0]
+		getQueues.Put(g)
+	}
+}
+
+// directGroup is the queue group of all servers that answer direct gets.
+const directGroup = "_sys_"
+
+// updateSubs makes the leader answer direct gets, if the stream's configuration allows them.
+func (d *directGets) updateSubs() {
+	p := d.p
+	if allowed := p.env.Net != nil && p.Assignment().Config.AllowDirect; !allowed || p.IsLeader() {
+		d.set(allowed)
+	}
+}
+
+// coverForLeader makes a follower accept direct gets for as long as there is no leader. It is called periodically.
+func (d *directGets) coverForLeader() {
+	p := d.p
+	if log := p.Log(); log != nil && !p.IsLeader() {
+		d.set(p.Assignment().Config.AllowDirect && log.Leader() == 0)
+	}
+}
+
+// set subscribes or unsubscribes.
+func (d *directGets) set(on bool) {
+	p := d.p
+	d.mu.Lock()
+	old := d.subs
+	if on = on && !d.stopped; on == (old != nil) {
+		d.mu.Unlock()
+		return
+	}
+	d.subs = nil
+	for _, sub := range old {
+		p.Tenant.Account.Unsubscribe(sub)
+	}
+	if on {
+		to := "$JS.API.DIRECT.GET." + p.Name
+		for _, subj := range append(p.env.Addresses(to), p.env.Addresses(to+".>")...) {
+			sub := sublist.NewSub(d, []byte(subj), []byte(directGroup), nil)
+			d.subs = append(d.subs, sub)
+			p.Tenant.Account.Subscribe(sub)
+		}
+	}
+	d.mu.Unlock()
+	p.Tenant.Account.Tell(false)
+}
+
+// stop ends it permanently.
+func (d *directGets) stop() {
+	d.mu.Lock()
+	d.stopped = true
+	d.mu.Unlock()
+	d.set(false)
+}
+
+func (d *directGets) Deliver(run []wire.Msg, _ *sublist.Sub, b *sublist.Batch) (taken int) {
+	for i := range run {
+		m := &run[i]
+		if len(m.Reply) == 0 || d.p.IsLeader() && d.tryLast(m, b) || d.queueGet(m, b) {
+			taken++
+		}
+	}
+	return taken
+}
+
+// tryLast is getLast for a subject that has not been parsed yet.
+func (d *directGets) tryLast(m *wire.Msg, b *sublist.Batch) bool {
+	_, subj, ok := jsapi.ParseDirectLast(m.Subject)
+	return ok && len(m.Body) == m.Header && d.getLast(subj, m, b)
+}
+
+// queueGet keeps a direct get for the loop. It returns false if too many are waiting.
+func (d *directGets) queueGet(m *wire.Msg, b *sublist.Batch) bool {
+	p := d.p
+	if d.waitingBytes.Load() > directWaiting {
+		return false
+	}
+	if p.IsLeader() {
+		g := getQueues.Get().(*getQueue)
+		g.add(m)
+		d.waitingBytes.Add(g.size())
+		p.enqueue(b.Origin, d.answerOp(g))
+		return true
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.queued == nil {
+		d.queued = getQueues.Get().(*getQueue)
+		b.Touched = append(b.Touched, d)
+	}
+	before := d.queued.size()
+	d.queued.add(m)
+	d.waitingBytes.Add(d.queued.size() - before)
+	return true
+}
+
+// Flush implements sublist.Flusher: a client has sent everything for now.
+func (d *directGets) Flush() {
+	d.mu.Lock()
+	g := d.queued
+	d.queued = nil
+	d.mu.Unlock()
+	if g != nil {
+		d.answerLatest(g)
+	}
+}
+
+// answerLatest answers once this server has everything that is committed now.
+func (d *directGets) answerLatest(g *getQueue) {
+	p := d.p
+	log := p.Log()
+	if log == nil {
+		p.Do(func() { d.forwardGets(g) })
+		return
+	}
+	log.Read(func(ok bool) {
+		if !ok {
+			p.Do(func() { d.forwardGets(g) })
+			return
+		}
+		o := d.answerOp(g)
+		o.anywhere = true
+		p.enqueue(nil, o)
+	})
+}
+
+// answerOp answers them from the loop.
+func (d *directGets) answerOp(g *getQueue) op {
+	return op{
+		run: func() {
+			for i := range g.list {
+				d.answerGet(g, &g.list[i])
+			}
+			d.waitingBytes.Add(-g.size())
+			g.free()
+		},
+		refuse: func(err *jsapi.Error) {
+			if err == jsapi.ErrClusterNotAvail && d.p.ended == nil { // another server leads now
+				d.answerLatest(g)
+			} else {
+				d.forwardGets(g)
+			}
+		},
+	}
+}
+
+func (d *directGets) answerGet(g *getQueue, one *get) {
+	p := d.p
+	reply, header, body := g.at(one.reply), g.at(one.header), g.at(one.body)
+	if !jsapi.ServesLevel(wire.Field(header, jsapi.HdrRequiredAPILevel)) {
+		p.out.answerStatus(reply, jsapi.StatusRequiredLevel)
+		return
+	}
+	if _, subj, ok := jsapi.ParseDirectLast(g.at(one.subject)); ok && len(body) == 0 {
+		m, ok, err := p.replica.Store.Load(p.replica.Store.LastOf(subj))
+		p.reader.answerWith(reply, &m, ok, err, false)
+		return
+	}
+	to, ok := jsapi.ParseAddress(string(g.at(one.subject)))
+	if !ok {
+		return
+	}
+	q, status := jsapi.ParseDirectGet(&to, body)
+	if status != "" {
+		p.out.answerStatus(reply, status)
+		return
+	}
+	p.reader.direct(reply, &q)
+}
+
+// forwardGets passes direct gets to another server that has the stream, because this one is too far behind, or has damaged
+// files. Without a leader, no server can answer. It runs in the loop.
+func (d *directGets) forwardGets(g *getQueue) {
+	p := d.p
+	defer g.free()
+	d.waitingBytes.Add(-g.size())
+	log := p.Log()
+	leaderless := p.ended == nil && (log == nil || log.Leader() == 0)
+	if !leaderless {
+		d.set(false)
+	}
+	for i := range g.list {
+		one := &g.list[i]
+		if subject := string(g.at(one.subject)); !leaderless && p.Tenant.Listens(subject) {
+			p.Tenant.Client.Request(subject, string(g.at(one.reply)), g.at(one.header), g.at(one.body))
+		} else {
+			p.Tenant.Client.Publish(string(g.at(one.reply)), "", statusHeader("503 "+jsapi.ErrClusterNotAvail.Description), nil)
+		}
+	}
+}
+
+// mirrorSink receives direct gets for the stream that this one mirrors, if no server here has that stream.
+type mirrorSink Partition
+
+func (d *mirrorSink) Deliver(run []wire.Msg, sub *sublist.Sub, b *sublist.Batch) int {
+	p := (*Partition)(d)
+	t, config := p.Tenant, p.Assignment().Config
+	if !config.MirrorDirect || config.Mirror == nil || t.Partition([]byte(config.Mirror.Name)) != nil || p.env.metadata.Lookup(t.Account.Name, config.Mirror.Name) != nil {
+		return 0
+	}
+	return p.directGets.Deliver(run, sub, b)
+}
+
+// directWaiting limits the unanswered direct gets, in bytes: their bodies, plus a fixed amount for each.
+const (
+	directWaiting = 16 << 20
+	directSize    = 256
+)
+
+// getDirect passes a direct get to the loop, which answers with the stored messages.
+func (d *directGets) getDirect(to *jsapi.Address, who sublist.Sink, m *wire.Msg) bool {
+	p := d.p
+	if len(m.Reply) == 0 {
+		return true
+	}
+	size := directSize + int64(len(m.Body))
+	if d.waitingBytes.Load() > directWaiting {
+		return false
+	}
+	d.waitingBytes.Add(size)
+	reply := slices.Clone(m.Reply)
+	q, status := jsapi.ParseDirectGet(to, m.Body[m.Header:])
+	if !servesLevel(m) {
+		status = jsapi.StatusRequiredLevel
+	}
+	p.enqueue(who, op{
+		run: func() {
+			d.waitingBytes.Add(-size)
+			if status != "" {
+				p.out.answerStatus(reply, status)
+				return
+			}
+			p.reader.direct(reply, &q)
+		},
+		refuse: func(err *jsapi.Error) {
+			d.waitingBytes.Add(-size)
+			p.Tenant.Client.Publish(string(reply), "", statusHeader("503 "+err.Description), nil)
+		},
+	})
+	return true
+}
+
+// getLast answers a direct get whose subject contains the requested subject, which clients of key-value buckets send
+// all the time. It runs on the requester's goroutine if the loop is idle, and allocates nothing. It returns false if
+// the loop has to answer.
+func (d *directGets) getLast(subj []byte, m *wire.Msg, b *sublist.Batch) bool {
+	p := d.p
+	if len(m.Reply) == 0 || !p.Assignment().Config.AllowDirect || !servesLevel(m) || !p.inbox.borrowLoop(b.Origin) {
+		return false
+	}
+	p.checkpointer.lastWork, p.out.pub.Now = p.now(), b.Now
+	last, ok, err := p.replica.Store.Load(p.replica.Store.LastOf(subj))
+	p.reader.answerWith(m.Reply, &last, ok, err, false)
+	// The answer is flushed together with everything else that the requester's batch causes.
+	b.Touched = append(b.Touched, p.out.pub.Touched...)
+	clear(p.out.pub.Touched)
+	p.out.pub.Touched, p.out.pub.Slow, p.out.pub.SlowBy = p.out.pub.Touched[:0], nil, 0
+	p.inbox.returnLoop()
+	return true
+}
+
+// servesLevel reports whether this server supports the API level that a message requires.
+func servesLevel(m *wire.Msg) bool {
+	return m.Header == 0 || jsapi.ServesLevel(wire.Field(m.Body[:m.Header], jsapi.HdrRequiredAPILevel))
+}

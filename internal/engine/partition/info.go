@@ -1,0 +1,204 @@
+package partition
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"dunlin/internal/core/meta"
+	"dunlin/internal/engine/peerrpc"
+	"dunlin/internal/proto/jsapi"
+	"dunlin/internal/proto/sysapi"
+)
+
+// info describes a stream to users. It runs in the loop.
+func (p *Partition) info(answers bool) *jsapi.StreamInfo {
+	st, config := p.replica.Store.State(), p.settings.latest()
+	i := &jsapi.StreamInfo{Config: *config, Created: p.Assignment().Created, Domain: p.env.Domain, Cluster: p.ClusterInfo(), Time: time.Now().UTC()}
+	if answers {
+		i.Config.Metadata = jsapi.AnswerMetadata(config.Metadata, p.env.Version)
+	}
+	i.State = jsapi.StreamState{
+		Msgs: st.Msgs, Bytes: st.Bytes, FirstSeq: st.First, LastSeq: st.Last, FirstTime: jsapi.TimeOf(st.FirstTime), LastTime: jsapi.TimeOf(st.LastTime),
+		NumSubjects: st.Subjects, Consumers: p.replica.Consumers.Count(),
+	}
+	if st.Last == 0 {
+		i.State.FirstSeq = 0
+	}
+	if l := p.leader; l != nil {
+		for _, from := range l.sources {
+			if from.Mirror() {
+				i.Mirror = from.Info()
+			} else {
+				i.Sources = append(i.Sources, from.Info())
+			}
+		}
+	}
+	if st.Msgs > 0 {
+		i.State.NumDeleted = int(st.Last - st.First + 1 - st.Msgs)
+	}
+	return i
+}
+
+// Detail returns the state of a stream. It does not wake an idle one.
+func (p *Partition) Detail() *sysapi.JszStream {
+	if d := p.checkpointer.idleDetail.Load(); d != nil {
+		return d
+	}
+	answer := make(chan *sysapi.JszStream, 1)
+	p.enqueue(nil, op{passive: true, anywhere: true, run: func() { answer <- p.detail() }, refuse: func(err *jsapi.Error) {
+		answer <- &sysapi.JszStream{Name: p.Name, Created: p.Assignment().Created, Config: p.Assignment().Config, Stopped: err.Error()}
+	}})
+	select {
+	case d := <-answer:
+		return d
+	case <-p.env.Tasks.Context().Done():
+		return &sysapi.JszStream{Name: p.Name, Stopped: ErrStopping.Error()}
+	}
+}
+
+// detail returns everything that monitoring may show about a stream. It runs in the loop.
+func (p *Partition) detail() *sysapi.JszStream {
+	i := p.info(false)
+	d := &sysapi.JszStream{
+		Name: p.Name, Created: i.Created, Cluster: &jsapi.ClusterInfo{Leader: p.env.Server}, Config: p.Assignment().Config,
+		State: i.State, Mirror: i.Mirror, Sources: i.Sources,
+	}
+	if p.leader == nil { // only the leader knows the state of the consumers
+		return d
+	}
+	for _, c := range p.leader.consumers() {
+		ci := c.Info(false)
+		if c.Saved.Config.Direct {
+			d.DirectConsumers = append(d.DirectConsumers, ci)
+		} else {
+			d.Consumers = append(d.Consumers, ci)
+		}
+	}
+	for _, list := range [][]*jsapi.ConsumerInfo{d.Consumers, d.DirectConsumers} {
+		slices.SortFunc(list, func(a, b *jsapi.ConsumerInfo) int { return strings.Compare(a.Name, b.Name) })
+	}
+	return d
+}
+
+// HasConsumer reports whether clients can use a consumer.
+func (p *Partition) HasConsumer(consumer string) bool {
+	p.inbox.mu.Lock()
+	defer p.inbox.mu.Unlock()
+	return p.inbox.known[consumer] != nil
+}
+
+// ConsumersBeyond names the consumers whose configuration exceeds limits.
+func (p *Partition) ConsumersBeyond(limits jsapi.ConsumerLimits) (names []string) {
+	if limits == (jsapi.ConsumerLimits{}) {
+		return nil
+	}
+	p.ask(func() {
+		for _, c := range p.leader.visible() {
+			if !limits.Allow(c.Saved.Config) {
+				names = append(names, c.Name)
+			}
+		}
+	}, func(*jsapi.Error) {})
+	return names
+}
+
+// ClusterInfo describes which server leads the stream, and how far the others are; nil if this server is not in a cluster.
+func (p *Partition) ClusterInfo() *jsapi.ClusterInfo {
+	e := p.env
+	if e.Net == nil {
+		return nil
+	}
+	info, log, a := &jsapi.ClusterInfo{Name: e.Net.ClusterName(), Leader: e.Server}, p.Log(), p.Assignment()
+	if log == nil || len(a.Replicas) == 1 && a.Move == nil && p.IsLeader() {
+		return info // there are no other replicas
+	}
+	status, servers := log.Status(), a.Locations()
+	info.RaftGroup, info.Leader = peerrpc.GroupName(a.ID, a.Config), ""
+	if status.Leader != 0 {
+		info.Leader = e.Net.ServerName(servers[status.Leader])
+	}
+	if since := p.ledSince.Load(); since > 0 {
+		info.LeaderSince = new(time.Unix(0, since).UTC())
+	}
+	info.Replicas = peerrpc.WithoutServer(e.Net.DescribeMembers(status, servers), e.Net.Self)
+	if a.Move != nil {
+		info.Desired = e.desired(info.Name, a)
+	}
+	return info
+}
+
+// consumerClusterInfo does the same for a consumer, which may ask for fewer replicas than its stream has.
+func (p *Partition) consumerClusterInfo(c *jsapi.ConsumerConfig) *jsapi.ClusterInfo {
+	info := p.ClusterInfo()
+	if info != nil && c.Replicas > 0 && len(info.Replicas) >= c.Replicas {
+		info.Replicas = info.Replicas[:c.Replicas-1]
+	}
+	return info
+}
+
+// desired describes where a stream is moving to.
+func (e *Env) desired(cluster string, a *meta.Assignment) *jsapi.DesiredCluster {
+	m := a.Move
+	d := &jsapi.DesiredCluster{
+		Created: m.Since, Name: cluster, Origin: &jsapi.DesiredOrigin{Replicas: len(m.From), Placement: m.Placement},
+		Status: &jsapi.DesiredStatus{Type: "catchup", Description: "waiting for desired peers to catch up"},
+	}
+	for _, c := range a.Replicas {
+		d.Replicas = append(d.Replicas, &jsapi.DesiredPeer{Name: e.Net.ServerName(c.Server), Offline: !e.Net.IsUp(c.Server), Peer: peerrpc.PeerID(c.Server)})
+	}
+	return d
+}
+
+// Info describes a consumer to users. It runs in the loop.
+func (c *Consumer) Info(answers bool) *jsapi.ConsumerInfo {
+	p := c.p
+	config := c.Saved.Config.FitTo(p.replica.Machine.Config())
+	i := &jsapi.ConsumerInfo{Stream: p.Name, Name: c.Name, Created: c.Saved.Created, Cluster: p.consumerClusterInfo(config), Time: time.Now().UTC()}
+	c.dispatch.Keep(p.Tenant.Listens)
+	c.dispatch.Info(p.now(), p.replica.Store, i)
+	if answers {
+		config.Metadata = jsapi.AnswerMetadata(config.Metadata, p.env.Version)
+	}
+	if c.Saved.Unnamed {
+		config.Name = ""
+	}
+	i.Config = config
+	return i
+}
+
+// visible are the consumers that users can see, by name. It runs in the loop.
+func (l *leader) visible() []*Consumer {
+	list := slices.DeleteFunc(l.consumers(), func(c *Consumer) bool { return c.Saved.Config.Direct })
+	slices.SortFunc(list, func(a, b *Consumer) int { return strings.Compare(a.Name, b.Name) })
+	return list
+}
+
+// ConsumerScope is what the rules for consumers have to know about the stream.
+func (h Handle) ConsumerScope(pedantic bool) *jsapi.ConsumerScope {
+	p := h.p
+	l, limits := p.env.Quota.Limits(), p.Tenant.Limits().For(p.replica.Machine.Config().Replicas)
+	scope := &jsapi.ConsumerScope{
+		Pedantic: pedantic, Clustered: p.env.Net != nil, Stream: p.replica.Machine.Config(),
+		AckPendingMax: l.AckPending, RequestBatchMax: l.RequestBatch, ConsumersUsual: l.Consumers,
+		Others: func(yield func(*jsapi.ConsumerConfig) bool) {
+			for _, c := range p.replica.Consumers.ByName {
+				if p.leader.pendingConsumers[c.Name] == nil && !yield(c.Saved.Config) {
+					return
+				}
+			}
+			for _, m := range p.leader.pendingConsumers {
+				if !yield(m.config) {
+					return
+				}
+			}
+		},
+	}
+	if limits != nil {
+		scope.ConsumersMax = max(0, limits.MaxConsumers)
+		if limits.MaxAckPending > 0 {
+			scope.AckPendingMax = limits.MaxAckPending
+		}
+	}
+	return scope
+}

@@ -1,0 +1,226 @@
+package partition
+
+import (
+	"context"
+	"time"
+
+	"dunlin/internal/base/clock"
+	"dunlin/internal/core/consumer"
+	"dunlin/internal/core/stream"
+	"dunlin/internal/core/sublist"
+	"dunlin/internal/engine/journal"
+	"dunlin/internal/engine/local"
+	"dunlin/internal/engine/replica"
+	"dunlin/internal/engine/sourcing"
+	"dunlin/internal/proto/jsapi"
+)
+
+// leader is the part of a stream that exists only while this server leads it: the commands that it has proposed, with
+// the clients that wait for them, and the deliveries of its consumers. It belongs to the stream's loop. When it ends,
+// nothing of it remains.
+type leader struct {
+	p         *Partition
+	replica   *replica.Replica
+	term      uint64
+	proposals []proposal
+	batches   int          // how many of them contain messages
+	stopping  func()       // called when no command is pending any more; nil unless the leader is stopping
+	leaving   bool         // another server should lead, so nothing new is accepted
+	ended     *jsapi.Error // why nothing can be proposed any more; nil while this server leads
+
+	confirming bool   // the meta group is being asked for the latest revision of the settings
+	confirmed  uint64 // its answer; 0 until there is one
+
+	timers           clock.Heap[*Consumer]
+	ready            []*Consumer // those that have something to do
+	spare            []*Consumer // memory for the next ones
+	inFlight         []*Consumer // those that have messages in flight
+	inactive         []*Consumer // those that have been unused for too long
+	pendingConsumers map[string]*pendingConsumer
+
+	toReport  []*Consumer // those that have something to report
+	reporting int         // how many reports are pending
+	reportAt  int64
+	delayed   proposal // a report, with its command, for which the log had no space
+	confirms  []byte   // reply subjects, each preceded by its length
+
+	ticking bool  // the log is being told that time has passed
+	tickAt  int64 // not earlier: it has just been told, or had no space
+
+	subs []*sublist.Sub // see reach
+
+	sources             []*sourcing.Source
+	deadLetterSub       *local.Subscription // for answers to dead letters; nil until there is one
+	deadLetterInbox     string              // the prefix of its subjects
+	deadLetterConsumers []*Consumer         // those that use dead letters, updated once a second
+	deadLetterUntil     int64
+	deadLetterIndex     uint64 // the command before the last one that made messages expire
+
+	orphans        orphans
+	orphanSubjects []string // deliver subjects for awaitOrphans
+}
+
+// proposal is a pending command, with the clients that wait for it.
+type proposal struct {
+	at       journal.Position
+	batch    *batch // of messages, if any
+	number   uint64 // of the batch
+	then     func(stream.Result)
+	report   bool
+	command  []byte                // only while it waits for space in the log
+	confirms []byte                // reply subjects of acknowledgements, each preceded by its length
+	copied   func(*stream.Outcome) // for messages of other streams
+	after    func()                // see AfterProposed
+}
+
+// becomeLeader begins to lead the stream. The replica has applied everything that was committed before.
+func (p *Partition) becomeLeader(term uint64) {
+	l := &leader{p: p, replica: p.replica, term: term}
+	p.leader = l
+	p.batching.drop()
+	now, passing := p.now(), l.endTransient()
+	for _, c := range p.replica.Consumers.ByName {
+		if !passing[c] {
+			l.startConsumer(now, c)
+		}
+	}
+	p.replica.Consumers.Made = l.startConsumer
+	p.replica.Consumers.Aged = l.deadLetterExpired
+	l.subscribeAPI()
+}
+
+// subscribeAPI subscribes to the messages of clients to consumers, in a cluster. Only the leader does that, so other servers
+// do not receive them.
+func (l *leader) subscribeAPI() {
+	t, name := l.p.Tenant, l.p.Name
+	if t.Env.Net == nil {
+		return
+	}
+	subscribe := func(sink sublist.Sink, to string) {
+		for _, subj := range t.Env.Addresses(to) {
+			sub := sublist.NewSub(sink, []byte(subj), nil, nil)
+			l.subs = append(l.subs, sub)
+			t.Account.Subscribe(sub)
+		}
+	}
+	for _, scope := range t.replyScopes() {
+		subscribe((*AckSink)(t), jsapi.Scoped("$JS.ACK."+name+".>", scope))
+		subscribe((*FlowSink)(t), jsapi.Scoped("$JS.FC."+name+".>", scope))
+	}
+	subscribe((*pullSink)(t), "$JS.API.CONSUMER.MSG.NEXT."+name+".*")
+	if m := l.p.Assignment().Config.Mirror; m != nil {
+		subscribe((*mirrorSink)(l.p), "$JS.API.DIRECT.GET."+m.Name)
+		subscribe((*mirrorSink)(l.p), "$JS.API.DIRECT.GET."+m.Name+".>")
+	}
+	t.Account.Tell(false)
+}
+
+// unsubscribeAPI undoes reach.
+func (l *leader) unsubscribeAPI() {
+	if l.subs == nil {
+		return
+	}
+	for _, sub := range l.subs {
+		l.p.Tenant.Account.Unsubscribe(sub)
+	}
+	l.subs = nil
+	l.p.Tenant.Account.Tell(false)
+}
+
+// stepDown ends the leader: another server now leads, or none. Clients that are waiting for messages receive reason, and
+// those waiting for a command receive why.
+func (p *Partition) stepDown(reason string, why *jsapi.Error) {
+	l := p.leader
+	if l == nil {
+		return
+	}
+	l.ended = why
+	l.unsubscribeAPI()
+	p.replica.Consumers.Made, p.replica.Consumers.Aged = nil, nil
+	if l.deadLetterSub != nil {
+		l.deadLetterSub.Unsubscribe()
+	}
+	for _, c := range l.consumers() {
+		c.end(reason)
+	}
+	l.refuseProposals(why)
+	l.endSources()
+	l.orphans.stop()
+	p.leader = nil
+	p.batching.drop()
+	if l.stopping != nil {
+		l.stopping()
+	}
+}
+
+// refuseProposals answers the clients that are waiting for the log. It may or may not still commit their commands.
+func (l *leader) refuseProposals(why *jsapi.Error) {
+	flights := l.proposals
+	l.proposals, l.batches, l.reporting, l.ticking, l.delayed = nil, 0, 0, false, proposal{}
+	for _, pr := range flights {
+		switch {
+		case pr.batch != nil:
+			l.p.loop.releaseBatch(pr.batch, pr.number)
+			if !l.p.Replicated() { // otherwise the next leader may commit it, and the publisher tries again
+				l.p.out.refuseAll(pr.batch, why)
+			}
+		case pr.then != nil:
+			pr.then(stream.Result{Err: why})
+		}
+	}
+}
+
+// stop accepts nothing new, and calls then once the log has decided about everything that was proposed, so that the
+// waiting clients get a final answer.
+func (l *leader) stop(then func()) {
+	l.reportNow(l.p.now())
+	l.stopping = then
+	l.stopIfSettled()
+}
+
+// handOver calls transfer, which makes another server lead, once the log has decided about everything that clients have
+// sent here. What they send in the meantime is refused, and they have to send it again. If no server takes over, this
+// one continues.
+func (l *leader) handOver(transfer func()) {
+	if l.stopping != nil || l.leaving {
+		return
+	}
+	p := l.p
+	p.subscribe(nil)
+	l.leaving = true
+	l.stop(func() {
+		transfer()
+		p.env.Tasks.Go("hand over", func(ctx context.Context) {
+			wait := time.NewTimer(HandOverMax)
+			defer wait.Stop()
+			select {
+			case <-ctx.Done():
+			case <-wait.C:
+				p.Do(func() {
+					if l.leaving = false; p.leader == l {
+						p.settings.apply()
+						l.wakeConsumers()
+					}
+				})
+			}
+		})
+	})
+}
+
+func (l *leader) stopIfSettled() {
+	if then := l.stopping; then != nil && len(l.proposals) == 0 {
+		l.p.out.pub.FlushAll()
+		l.stopping = nil
+		then()
+	}
+}
+
+// shutdown is called before the server ends: clients are sent to other servers, and the next start knows what was
+// delivered.
+func (l *leader) shutdown() {
+	for _, c := range l.consumers() {
+		c.dispatch.End(consumer.ServerShutdown, (*outlet)(c))
+		l.markChanged(c)
+	}
+	l.reportNow(l.p.now())
+}

@@ -1,0 +1,120 @@
+package partition
+
+import (
+	"slices"
+	"time"
+
+	"dunlin/internal/core/meta"
+	"dunlin/internal/core/placement"
+	"dunlin/internal/engine/consensus"
+	"dunlin/internal/engine/peerrpc"
+	"dunlin/internal/proto/jsapi"
+)
+
+// LedLast reports whether this server was the last one to lead the stream before the current or the next leader.
+func (p *Partition) LedLast() bool {
+	led := p.ledIn.Load()
+	return led > 0 && p.Log().Term() <= led+1
+}
+
+// LedElsewhere reports whether another server leads a replicated stream, as far as this server knows.
+func (p *Partition) LedElsewhere() bool {
+	at := p.Assignment().Locations()[p.Log().Leader()]
+	return at != 0 && at != p.env.Net.Self && p.env.Net.IsUp(at)
+}
+
+// TransferLeadership makes another server lead the stream. It returns false if that is not possible now.
+func (p *Partition) TransferLeadership(node consensus.Node) bool {
+	log := p.Log()
+	servers := p.Assignment().Locations()
+	for _, r := range log.Status().Replicas {
+		if servers[r.Replica] != node || r.Learner || !peerrpc.IsCurrent(r) {
+			continue
+		}
+		if p.IsIdle() {
+			log.HandOverTo(r.Replica)
+		} else {
+			p.enqueue(nil, op{run: func() { p.leader.handOver(func() { log.HandOverTo(r.Replica) }) }, refuse: func(*jsapi.Error) {}})
+		}
+		return true
+	}
+	return false
+}
+
+// hasSuccessor reports whether another server could lead the stream now.
+func (p *Partition) hasSuccessor() bool {
+	log, servers := p.Log(), p.Assignment().Locations()
+	return slices.ContainsFunc(log.Status().Replicas, func(r consensus.ReplicaStatus) bool {
+		node := servers[r.Replica]
+		return node != p.env.Net.Self && p.env.Net.IsUp(node) && !r.Learner && peerrpc.IsCurrent(r)
+	})
+}
+
+// HandOver begins to make another server lead the partition. It returns false if this server does not lead it, or no
+// other one could.
+func (p *Partition) HandOver() bool {
+	log := p.Log()
+	if log == nil || !p.IsLeader() || !p.hasSuccessor() {
+		return false
+	}
+	if p.IsIdle() {
+		log.HandOver()
+	} else {
+		p.ask(func() { p.leader.handOver(log.HandOver) }, func(*jsapi.Error) {})
+	}
+	return true
+}
+
+// HandOverMax is how long a leader waits for another server to take over.
+const HandOverMax = 2 * time.Second
+
+// ReconcileMembers takes the next step towards giving a group the wanted replicas. This server leads the group. It reports
+// whether there is nothing left to do.
+func (p *Partition) ReconcileMembers(want []meta.ReplicaRef) (done bool, err error) {
+	log := p.Log()
+	status := log.Status()
+	list := make([]placement.Replica, len(want))
+	servers := map[consensus.Node]consensus.Node{}
+	for i, c := range want {
+		list[i] = placement.Replica{Number: uint64(c.Number), Server: uint64(c.Server)}
+		servers[c.Number] = c.Server
+	}
+	members := make([]placement.Member, len(status.Replicas))
+	for i, r := range status.Replicas {
+		members[i] = placement.Member{
+			Replica: placement.Replica{Number: uint64(r.Replica), Server: uint64(servers[r.Replica])},
+			Voter:   !r.Learner, Current: peerrpc.IsCurrent(r) && (!r.Learner || r.Lacks <= votesWithin),
+		}
+	}
+	step := placement.Next(list, members, uint64(status.Leader))
+	switch {
+	case step.HandOver != 0:
+		p.Do(func() {
+			if p.leader != nil {
+				p.leader.handOver(func() { log.HandOverTo(consensus.Node(step.HandOver)) })
+			}
+		})
+	case !step.Done():
+		return false, log.Change(peerrpc.ChangeOf(step))
+	case !onlyVote(status.Members.Voters, want): // some are still catching up
+	default:
+		return status.Settled, nil
+	}
+	return false, nil
+}
+
+// MembersSettled reports whether the partition's group is known to have the replicas of its assignment.
+func (p *Partition) MembersSettled() bool { return p.settledAt.Load() == p.Assignment().Revision+1 }
+
+// SetMembersSettled records that the group has the replicas of a revision.
+func (p *Partition) SetMembersSettled(revision uint64) { p.settledAt.Store(revision + 1) }
+
+// votesWithin is how many entries a learner may lack when it becomes a voter: each may have many megabytes, and a
+// majority may have to wait for them.
+const votesWithin = 10
+
+// onlyVote reports whether the voters are exactly the wanted replicas. Until then, the only copy of the data may be on
+// replicas that are leaving.
+func onlyVote(voters []consensus.Node, want []meta.ReplicaRef) bool {
+	return len(voters) == len(want) && !slices.ContainsFunc(want, func(c meta.ReplicaRef) bool { return !slices.Contains(voters, c.Number) })
+}

@@ -1,0 +1,170 @@
+package partition
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"time"
+
+	"dunlin/internal/core/meta"
+	"dunlin/internal/core/stream"
+	"dunlin/internal/engine/broker"
+	"dunlin/internal/engine/consensus"
+	"dunlin/internal/engine/journal"
+	"dunlin/internal/engine/replica"
+	"dunlin/internal/proto/jsapi"
+)
+
+func (t *Tenant) newStream(a *meta.Assignment) *Partition {
+	p := (&Partition{env: t.Env, Tenant: t, ID: a.ID, Name: a.Config.Name}).connectParts()
+	p.assignment.Store(a)
+	p.out.pub = broker.New(t.Account, rand.Uint64())
+	p.out.setPrefix()
+	return p
+}
+
+// Load opens a partition and applies its log to the end. After an error, the partition is offline. from is nil, except
+// for a stream in memory that has just been restored.
+func (t *Tenant) Load(a *meta.Assignment, from *replica.Restoration) (*Partition, error) {
+	p := t.newStream(a)
+	unsettled, err := p.open(a, from)
+	switch {
+	case err != nil || unsettled == 0 || p.Replicated(): // otherwise the leader does it
+	case unsettled == journal.Control:
+		if err = p.settings.configure(a.Config, unsettled); err != nil {
+			p.ask(func() { p.replica.Fence(err) }, func(*jsapi.Error) {})
+		}
+	default:
+		_ = p.settings.configure(a.Config, unsettled) // the next start tries again
+	}
+	return p, err
+}
+
+// startupWork is the work that begin has to do once a stream is open.
+type startupWork struct {
+	removals bool // messages expired while the stream was closed, or consumers that needed them have ended
+	erasures bool // that a crash has interrupted
+	orphans  bool // clients may be subscribed to consumers that have ended
+}
+
+// open opens the replica. If unsettled is not 0, the log needs another command with the settings, of that kind.
+func (p *Partition) open(a *meta.Assignment, from *replica.Restoration) (unsettled journal.Kind, err error) {
+	p.inbox.active = true // the loop must not run before the replica is open
+	defer p.inbox.returnLoop()
+	var join func(journal.Position, consensus.Members, replica.Owner) (replica.Log, error)
+	if p.Replicated() {
+		join = p.join
+	}
+	options := p.env.ReplicaOptions(a)
+	options.Join, options.Restored = join, from
+	p.replica, err = replica.Open(options, replicaHost{p, &p.inbox, &p.checkpointer, &p.snapshots})
+	if err != nil {
+		return 0, err
+	}
+	machine := p.replica.Machine
+	if !bytes.Equal(jsapi.Encode(machine.Config()), jsapi.Encode(a.Config)) { // it is new, or a crash has interrupted an update
+		unsettled = journal.Control
+	} else if machine.Outdated() {
+		unsettled = journal.Passing
+	}
+	p.updateUsage()
+	p.checkpointer.lastWork = p.now()
+	due, ok := machine.Due()
+	p.startup = startupWork{removals: ok && due <= p.checkpointer.lastWork, erasures: p.replica.Erasing()}
+	if term := p.inbox.takeTerm(); term != nil {
+		p.setTerm(*term)
+		if l := p.leader; l != nil {
+			p.startup.removals = p.startup.removals || len(l.proposals) > 0
+			p.startup.orphans = len(l.orphanSubjects) > 0
+		}
+	}
+	return unsettled, nil
+}
+
+// join takes part in the log of a replicated stream. members is empty for as long as they are its founders.
+func (p *Partition) join(applied journal.Position, members consensus.Members, owner replica.Owner) (replica.Log, error) {
+	a := p.Assignment()
+	mine := a.ReplicaOn(p.env.Net.Self)
+	if mine == nil {
+		return nil, fmt.Errorf("this server no longer has a replica of it")
+	}
+	saved := consensus.Saved{Self: mine.Number, Members: members, Applied: applied, Servers: a.Locations()}
+	applyRescue(a.Rescue, &saved, p.env.Net.Self)
+	if len(saved.Members.Voters) == 0 {
+		for _, c := range a.InitialVoters {
+			saved.Members.Voters = append(saved.Members.Voters, c.Number)
+		}
+	}
+	l, err := p.env.Net.Groups.Open(p.ID, saved, owner)
+	if err != nil {
+		return nil, err // not an interface that contains nil
+	}
+	p.log.Store(l)
+	return l, nil
+}
+
+// applyRescue makes a replica continue with the new members. Its last checkpoint may be from before the rescue.
+func applyRescue(r *meta.Rescue, saved *consensus.Saved, self consensus.Node) {
+	if r == nil {
+		return
+	}
+	saved.Void = r.Term
+	for _, c := range r.Was {
+		if saved.Members.Has(c.Number) {
+			saved.Members = consensus.Members{}
+		}
+		if c.Server == self {
+			saved.Was = append(saved.Was, c.Number)
+		}
+	}
+}
+
+// start does what is due when a stream has been opened. Once the result is closed, all messages that expired while the
+// stream was closed have been removed.
+func (p *Partition) start() <-chan struct{} {
+	done := make(chan struct{})
+	end := func() { close(done) }
+	if p.startup.removals {
+		p.enqueue(nil, op{
+			run: func() {
+				if p.leader.propose(stream.Begin(nil, stream.KindNow, p.now()), func(stream.Result) { end() }) != nil {
+					end()
+				}
+			},
+			refuse: func(*jsapi.Error) { end() },
+		})
+	} else {
+		end()
+	}
+	if p.startup.erasures {
+		p.enqueue(nil, op{run: p.replica.EraseOn, refuse: func(*jsapi.Error) {}})
+	}
+	if p.startup.orphans {
+		p.enqueue(nil, op{run: func() { p.leader.awaitOrphans() }, refuse: func(*jsapi.Error) {}})
+	}
+	return done
+}
+
+// LogRescue logs what is left of a rescued stream, if this server leads it.
+func (p *Partition) LogRescue(ctx context.Context) {
+	look := time.NewTicker(100 * time.Millisecond)
+	defer look.Stop()
+	for log := p.Log(); !p.IsLeader(); {
+		select {
+		case <-ctx.Done():
+			return
+		case <-look.C:
+		}
+		if leader := log.Leader(); leader != 0 && p.Assignment().Locations()[leader] != p.env.Net.Self {
+			return
+		}
+	}
+	p.ask(func() {
+		last, until := p.replica.Store.State(), "no messages"
+		if last.Last > 0 {
+			until = fmt.Sprintf("messages up to sequence %d, of %s", last.Last, time.Unix(0, last.LastTime).UTC().Format(time.RFC3339))
+		}
+		p.env.Log.Warn(fmt.Sprintf("Stream %q of account %q continues without its lost replicas. It has %s; messages that only those replicas had are lost", p.Name, p.Tenant.Account.Name, until))
+	}, func(*jsapi.Error) {})
+}

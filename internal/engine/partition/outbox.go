@@ -1,0 +1,69 @@
+package partition
+
+import (
+	"sync/atomic"
+
+	"dunlin/internal/core/consumer"
+	"dunlin/internal/engine/broker"
+	"dunlin/internal/proto/jsapi"
+	"dunlin/internal/proto/wire"
+)
+
+// outbox publishes what a partition sends to clients. It reuses its buffers, so a message costs no allocation.
+type outbox struct {
+	p       *Partition
+	pub     *broker.Publisher // nil while the partition is idle
+	refused atomic.Uint64     // how many publishes were answered with an error; any goroutine may read it
+	prefix  []byte            // the text with which every acknowledgement begins
+	acks    []byte            // acknowledgements that wait for more to the same client
+	replies jsapi.Replies
+	scratch []byte
+	tail    []byte
+}
+
+func (out *outbox) status(to []byte, st *consumer.Status) {
+	out.scratch = st.AppendTo(out.scratch[:0])
+	out.send(to, []byte(st.Reply), out.scratch, nil)
+}
+
+// send publishes a message from the server.
+func (out *outbox) send(subject, reply, header, payload []byte) {
+	var m wire.Msg
+	out.tail = m.Compose(out.tail, subject, reply, header, payload)
+	m.Copied = true
+	out.pub.Publish(&m, out.pub.Lookup(subject), false)
+}
+
+func (out *outbox) answerStatus(reply []byte, text string) {
+	out.send(reply, nil, statusHeader(text), nil)
+}
+
+// refuseAll tells the publishers of a batch that none of it was stored.
+func (out *outbox) refuseAll(b *batch, why *jsapi.Error) {
+	for i := range b.whole {
+		out.refuse(b.reply(b.whole[i].replyRef), why)
+	}
+	out.p.batching.appliedFast(b, nil, why)
+	for _, list := range [...][]replyRef{b.acks, b.refused} {
+		for _, w := range list {
+			out.refuse(b.reply(w), why)
+		}
+	}
+}
+
+// refuse tells a publisher that a message was not stored.
+func (out *outbox) refuse(reply []byte, err *jsapi.Error) {
+	out.refused.Add(1)
+	out.send(reply, nil, nil, jsapi.Encode(&jsapi.PubAckResponse{Error: err, PubAck: &jsapi.PubAck{Stream: out.p.Name}}))
+}
+
+func (out *outbox) setPrefix() {
+	out.prefix = append(out.prefix[:0], `{"stream":"`...)
+	out.prefix = append(out.prefix, out.p.Name...)
+	if d := out.p.env.Domain; d != "" {
+		out.prefix = append(append(out.prefix, `","domain":"`...), d...)
+	}
+	out.prefix = append(out.prefix, `","seq":`...)
+}
+
+func statusHeader(text string) []byte { return []byte("NATS/1.0 " + text + "\r\n\r\n") }

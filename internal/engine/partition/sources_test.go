@@ -1,0 +1,163 @@
+package partition_test
+
+import (
+	"encoding/json"
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"testing"
+	"time"
+
+	"dunlin/internal/base/disk"
+	"dunlin/internal/testkit/short"
+	"dunlin/internal/testkit/streamtest"
+)
+
+func TestCopies(t *testing.T) {
+	w := streamtest.Start(t, disk.NewMem())
+	defer w.Stop()
+	w.Api("STREAM.CREATE.M", `{"name":"M","mirror":{"name":"O"}}`, nil) // before O exists
+	w.Api("STREAM.CREATE.O", `{"name":"O","subjects":["o.*"]}`, nil)
+	for i := range 4 {
+		w.Call(fmt.Sprint("o.", i), fmt.Sprint("m", i))
+	}
+	w.Api("STREAM.CREATE.MT", `{"name":"MT","mirror":{"name":"O","opt_start_seq":2,"subject_transforms":[{"src":"o.*","dest":"t.{{wildcard(1)}}"}]}}`, nil)
+	w.Api("STREAM.CREATE.S", `{"name":"S","subjects":["s"],"sources":[{"name":"O","filter_subject":"o.3"},{"name":"O","subject_transforms":[{"src":"o.1","dest":"one"},{"src":"o.2","dest":"o.2"}]}]}`, nil)
+	w.Wants("M", "1 o.0 m0", "2 o.1 m1", "3 o.2 m2", "4 o.3 m3")
+	w.Wants("MT", "2 t.1 m1", "3 t.2 m2", "4 t.3 m3")
+	w.Holds("S", 3)
+	info := w.Info("S")
+	if len(info.Sources) != 2 || info.Sources[0].Seq != 4 || info.Sources[1].Seq != 3 || info.Sources[0].Lag != 0 || info.Sources[0].Error != nil {
+		t.Errorf("sources are %s", text(info.Sources))
+	}
+
+	w.Api("STREAM.UPDATE.M", `{"name":"M","subjects":["m"]}`, nil)
+	w.Call("o.4", "only for the others")
+	w.Holds("MT", 4)
+	w.Call("m", "own")
+	w.Wants("M", "1 o.0 m0", "2 o.1 m1", "3 o.2 m2", "4 o.3 m3", "5 m own")
+}
+
+func text(v any) string {
+	b, _ := json.Marshal(v)
+	return string(b)
+}
+
+// TestMirrorOfElsewhere: a mirror responds to direct gets for a stream that is not on this server.
+func TestMirrorOfElsewhere(t *testing.T) {
+	w := streamtest.Start(t, disk.NewMem())
+	defer w.Stop()
+	w.Api("STREAM.CREATE.M", `{"name":"M","mirror":{"name":"O","external":{"api":"$JS.far.API"}},"mirror_direct":true}`, nil)
+	if answer := w.Call("$JS.API.DIRECT.GET.O", `{"seq":1}`); !strings.Contains(answer, "404") {
+		t.Error(answer)
+	}
+	w.Until("an error", func() bool {
+		e := w.Info("M").Mirror.Error
+		return e != nil && strings.Contains(e.Description, "$JS.far.API")
+	})
+}
+
+// TestRecreatedSource deletes a stream and creates another one with the same name.
+func TestRecreatedSource(t *testing.T) {
+	w := streamtest.Start(t, disk.NewMem())
+	defer w.Stop()
+	w.Api("STREAM.CREATE.O", `{"name":"O","subjects":["o"]}`, nil)
+	w.Api("STREAM.CREATE.S", `{"name":"S","sources":[{"name":"O"}]}`, nil)
+	w.Call("o", "a")
+	w.Call("o", "b")
+	w.Holds("S", 2)
+	w.Api("STREAM.DELETE.O", "", nil)
+	w.Api("STREAM.CREATE.O", `{"name":"O","subjects":["o"]}`, nil)
+	w.Call("o", "c")
+	w.Wants("S", "1 o a Nats-Stream-Source: O 1 > > o", "2 o b Nats-Stream-Source: O 2 > > o", "3 o c Nats-Stream-Source: O 1 > > o")
+}
+
+// TestFullCopy: a stream that was full copies the rest once there is space.
+func TestFullCopy(t *testing.T) {
+	w := streamtest.Start(t, disk.NewMem())
+	defer w.Stop()
+	w.Api("STREAM.CREATE.O", `{"name":"O","subjects":["o"],"retention":"workqueue"}`, nil)
+	w.Api("STREAM.CREATE.S", `{"name":"S","sources":[{"name":"O"}],"max_msgs":2,"discard":"new"}`, nil)
+	for i := range 4 {
+		w.Call("o", fmt.Sprint(i))
+	}
+	w.Until("an error", func() bool { s := w.Info("S").Sources[0]; return s.Error != nil && s.Seq == 2 })
+	w.Api("STREAM.PURGE.S", "", nil)
+	w.Wants("S", "3 o 2 Nats-Stream-Source: O 3 > > o", "4 o 3 Nats-Stream-Source: O 4 > > o")
+	w.Holds("O", 0)
+}
+
+// TestFinishedJobsDoNotComeAgain cuts the power while a work queue copies jobs from another one, and workers complete
+// them.
+func TestFinishedJobsDoNotComeAgain(t *testing.T) {
+	for seed := range short.Count(uint64(4)) {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			t.Parallel()
+			r := rand.New(rand.NewPCG(seed, 0))
+			fs := disk.NewMem()
+			w := streamtest.Start(t, fs)
+			w.Api("STREAM.CREATE.O", fmt.Sprintf(`{"name":"O","subjects":["o"],"retention":%q}`, []string{"limits", "workqueue"}[seed%2]), nil)
+			w.Api("STREAM.CREATE.Q", `{"name":"Q","retention":"workqueue","sources":[{"name":"O"}]}`, nil)
+			w.Api("CONSUMER.CREATE.Q.c", `{"stream_name":"Q","config":{"durable_name":"c","ack_policy":"explicit","ack_wait":1000000000}}`, nil)
+			jobs, confirmed := 0, map[string]bool{}
+			done := map[string]bool{} // false if only published
+			for range 3 {
+				fs.CrashAt(fs.Changes() + 1 + r.IntN(60))
+				for w.PublishJob(&jobs, done) && w.DoJob(done, confirmed, time.Second) {
+				}
+				w.Stop()
+				fs = fs.Restart(r.Uint64())
+				w = streamtest.Start(t, fs)
+			}
+			for job := range done {
+				for !done[job] {
+					if !w.DoJob(done, confirmed, streamtest.Patience) {
+						t.Fatalf("job %s is not done, and none is left: %v", job, done)
+					}
+				}
+			}
+			w.Stop()
+		})
+	}
+}
+
+// TestCopiesOfWorkQueue: mirrors and sources do not take any work away, whether they or the workers come first.
+// Completed work stays until it is copied, or nobody copies it any more.
+func TestCopiesOfWorkQueue(t *testing.T) {
+	w := streamtest.Start(t, disk.NewMem())
+	defer w.Stop()
+	w.Api("STREAM.CREATE.Q", `{"name":"Q","subjects":["q.*"],"retention":"workqueue"}`, nil)
+	w.Api("CONSUMER.CREATE.Q.a", `{"stream_name":"Q","config":{"durable_name":"a","name":"a","filter_subject":"q.a","ack_policy":"explicit"}}`, nil)
+	w.Call("q.a", "1")
+	w.Api("STREAM.CREATE.M", `{"name":"M","mirror":{"name":"Q"}}`, nil)
+	w.Api("STREAM.CREATE.S", `{"name":"S","sources":[{"name":"Q"}]}`, nil)
+	w.Holds("M", 1)
+	w.Holds("S", 1)
+	w.Api("CONSUMER.CREATE.Q.b", `{"stream_name":"Q","config":{"durable_name":"b","name":"b","filter_subject":"q.b","ack_policy":"explicit"}}`, nil)
+	w.Call("q.b", "2")
+	w.Holds("M", 2)
+	w.Holds("S", 2)
+	w.Holds("Q", 2)
+	w.Work("Q", "a", 1)
+	w.Work("Q", "b", 1)
+	w.Holds("Q", 0)
+
+	w.Api("CONSUMER.CREATE.Q.slow", `{"stream_name":"Q","config":{"durable_name":"slow","name":"slow","sourcing":true,"ack_policy":"explicit"}}`, nil)
+	w.Call("q.a", "3")
+	w.Call("q.b", "4")
+	w.Work("Q", "a", 1)
+	w.Holds("Q", 2)
+	w.Api("CONSUMER.DELETE.Q.slow", "", nil)
+	w.Wants("Q", "4 q.b 4")
+}
+
+// TestMirrorDropsExpectations: conditions that a publisher has set for the original stream are not mirrored.
+func TestMirrorDropsExpectations(t *testing.T) {
+	w := streamtest.Start(t, disk.NewMem())
+	defer w.Stop()
+	w.Api("STREAM.CREATE.O", `{"name":"O","subjects":["o"]}`, nil)
+	w.Api("STREAM.CREATE.M", `{"name":"M","mirror":{"name":"O"}}`, nil)
+	w.Publish("o", "Nats-Expected-Stream: O", "one")
+	w.Publish("o", "Nats-Expected-Stream: O\r\nNote: Nats-Expected-Stream", "two")
+	w.Wants("M", "1 o one", "2 o two Note: Nats-Expected-Stream")
+}

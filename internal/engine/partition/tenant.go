@@ -1,0 +1,178 @@
+package partition
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"runtime"
+	"sync"
+	"sync/atomic"
+
+	"dunlin/internal/core/account"
+	"dunlin/internal/core/meta"
+	"dunlin/internal/engine/local"
+	"dunlin/internal/engine/quota"
+	"dunlin/internal/proto/jsapi"
+	"dunlin/internal/proto/wire"
+)
+
+// Tenant is an account with its partitions on this server.
+type Tenant struct {
+	Quota   *quota.Account
+	Env     *Env
+	Account *account.Account
+	Client  *local.Client // publishes advisories; its goroutine executes the account's API calls
+	Closing atomic.Bool   // set when API calls may no longer change anything
+
+	named string // the scope of the account's streams, if clients can reach them by their domain: see jsapi.Scope
+
+	mu      sync.RWMutex
+	streams map[string]*Partition
+}
+
+// NewTenant returns a tenant without partitions. Without limits, the account may have none.
+func (e *Env) NewTenant(acc *account.Account, limits *jsapi.AccountLimits) *Tenant {
+	t := &Tenant{
+		Quota: e.Quota.NewAccount(limits), Env: e, Account: acc, streams: map[string]*Partition{},
+		Client: local.New(acc, e.Tasks, "", rand.Uint64()),
+	}
+	if e.HasDomain() {
+		t.named = jsapi.Scope(e.Domain, acc.Name)
+	}
+	return t
+}
+
+func (t *Tenant) Partition(name []byte) *Partition {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	return t.streams[string(name)]
+}
+
+func (t *Tenant) Partitions() []*Partition {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	list := make([]*Partition, 0, len(t.streams))
+	for _, p := range t.streams {
+		list = append(list, p)
+	}
+	return list
+}
+
+// Close stops the streams of an account that may no longer have any. Their files stay.
+func (t *Tenant) Close() {
+	t.Closing.Store(true)
+	idle := make(chan struct{})
+	if t.Client.Take(func(*local.Msg) { close(idle) }, new(wire.Msg)) { // a stream may just be being created
+		t.Env.await([]<-chan struct{}{idle})
+	}
+	var left []<-chan struct{}
+	for _, p := range t.Partitions() {
+		p.unsubscribe()
+		done := make(chan struct{})
+		leave := func() {
+			_ = p.close(jsapi.ErrNotEnabledForAccount) // it has logged any error
+			close(done)
+		}
+		p.enqueue(nil, op{run: func() { p.leader.stop(leave) }, refuse: func(*jsapi.Error) { leave() }})
+		left = append(left, done)
+	}
+	t.Env.await(left)
+	t.Client.Close()
+}
+
+// Add makes a stream available to clients.
+func (t *Tenant) Add(p *Partition) {
+	t.mu.Lock()
+	t.streams[p.Name] = p
+	t.mu.Unlock()
+	t.Env.mu.Lock()
+	t.Env.byID[p.ID] = p
+	t.Env.mu.Unlock()
+	p.serve(p.Assignment().Config)
+}
+
+// Forget makes a stream unavailable to clients.
+func (t *Tenant) Forget(p *Partition) {
+	t.mu.Lock()
+	delete(t.streams, p.Name)
+	t.mu.Unlock()
+	t.Env.mu.Lock()
+	delete(t.Env.byID, p.ID)
+	t.Env.mu.Unlock()
+}
+
+// Shutdown stops receiving messages, and sends the clients of consumers to other servers. It is the first of three
+// steps at the end of the server.
+func (t *Tenant) Shutdown() {
+	t.Unsubscribe()
+	for _, p := range t.Partitions() {
+		if !p.IsIdle() {
+			p.ask(func() { p.leader.shutdown() }, func(*jsapi.Error) {})
+		}
+	}
+}
+
+// StopWaiting is the second step, after the journal has been closed.
+func (t *Tenant) StopWaiting() {
+	for _, p := range t.Partitions() {
+		p.inbox.stopWaiting()
+	}
+}
+
+// Stop is the last step, after all goroutines have ended. It closes the files.
+func (t *Tenant) Stop() (err error) {
+	t.Client.Close()
+	for _, p := range t.Partitions() {
+		p.inbox.seal()
+		err = errors.Join(err, p.replica.Stop())
+	}
+	return err
+}
+
+// Unsubscribe stops all partitions from receiving messages.
+func (t *Tenant) Unsubscribe() {
+	for _, p := range t.Partitions() {
+		p.unsubscribe()
+	}
+}
+
+// Readdress moves the subscriptions of all partitions to the current prefixes of the API.
+func (t *Tenant) Readdress() {
+	for _, p := range t.Partitions() {
+		p.Do(p.readdress)
+	}
+}
+
+// OpenAll opens streams in parallel: one for each processor, and one more, since some are waiting for the disk. A
+// stream that cannot be opened refuses everything except its deletion. loadAll returns when the streams are available,
+// and messages that expired in the meantime have been removed.
+func (t *Tenant) OpenAll(entries []*meta.Assignment) {
+	streams := make([]*Partition, len(entries))
+	var next atomic.Int64
+	some := func(context.Context) {
+		for i := int(next.Add(1)) - 1; i < len(entries); i = int(next.Add(1)) - 1 {
+			p, err := t.Load(entries[i], nil)
+			if streams[i] = p; err == nil {
+				p.releaseFiles()
+			} else { // the other streams can be used
+				t.Env.Log.Error(fmt.Sprintf("Stream %q of account %q is offline: %v", p.Name, t.Account.Name, err))
+			}
+		}
+	}
+	helpers := t.Env.Tasks.Child("opening")
+	for range min(runtime.GOMAXPROCS(0), len(entries)-1) {
+		helpers.Go("streams", some)
+	}
+	some(helpers.Context())
+	helpers.Close()
+	var late []<-chan struct{}
+	for _, p := range streams {
+		late = append(late, p.start())
+		t.Add(p)
+	}
+	t.Env.await(late)
+}
+
+// Limits returns the account's limits, or nil if it may have no streams.
+func (t *Tenant) Limits() *jsapi.AccountLimits { return t.Quota.Limits() }

@@ -1,0 +1,52 @@
+package peerrpc
+
+import (
+	"dunlin/internal/core/account"
+	"dunlin/internal/engine/consensus"
+	"dunlin/internal/engine/journal"
+)
+
+// Members connects an engine with those of other servers, so that they decide about streams together.
+type Members struct {
+	// InitialVoters are the servers that begin together. If there are none, servers find each other: see Expect.
+	InitialVoters []consensus.Node
+	// Node is the number of this server; 0: a random one is used, and kept on the disk.
+	Node consensus.Node
+	// Expect is how many servers the configuration names, including this one. Most of them have to be up before they
+	// begin.
+	Expect func() int
+	// Clusters is how many clusters the configuration names, including this one. If the others already have streams,
+	// this one joins them. nil: one.
+	Clusters func() int
+	// Send sends a frame to another server, for its Engine.Receive. It must not wait; false means that the frame is
+	// lost.
+	Send func(to consensus.Node, frame []byte) bool
+	// Peers are the other servers that are up, as they describe themselves.
+	Peers func() []Peer
+	// Reaches reports whether another server of the cluster, given by name, receives what clients of an account publish
+	// to a subject. nil: it always does.
+	Reaches func(server string, acc *account.Account, subj []byte) bool
+	// Leaving reports that this server must not lead streams; its peers know that, too. nil: it may always lead.
+	Leaving func() bool
+	// Tags are the tags of this server, for the placement of streams.
+	Tags []string
+	// UniqueTag is the prefix of tags that no two replicas of a stream may share; "": they may.
+	UniqueTag string
+	// Cluster is the name of the cluster.
+	Cluster func() string
+}
+
+// Peer is another server that decides about streams together with this one, as it describes itself.
+type Peer struct {
+	Node    consensus.Node
+	ID      string // as in INFO
+	Name    string
+	Cluster string
+	Tags    []string
+	Meta    journal.ID // the group that it belongs to, 0 if none yet
+	Version int        // the newest kind of orders that it understands, see Version
+	Streams int        // how many streams it has
+	Leaving bool       // it is about to end, and no longer leads anything
+
+	Free, FreeMemory int64 // bytes that streams may still reserve there, in files and in memory
+}

@@ -1,0 +1,50 @@
+package quota
+
+import (
+	"cmp"
+	"errors"
+	"io/fs"
+	"math"
+	"sync/atomic"
+
+	"dunlin/internal/base/disk"
+)
+
+// files counts the files that streams have open: a process has a limit, and clients need most of it.
+type files struct {
+	disk.FS
+	most int64
+	open atomic.Int64
+}
+
+// NewFiles limits the files that streams may have open to most; 0: a quarter of the process's limit.
+func NewFiles(fsys disk.FS, most int64) *files {
+	return &files{FS: fsys, most: cmp.Or(most, disk.FilesMax()/4, math.MaxInt64)}
+}
+
+type countedFile struct {
+	disk.File
+	of *files
+}
+
+func (f *files) count(file disk.File, err error) (disk.File, error) {
+	if err != nil {
+		return nil, err
+	}
+	f.open.Add(1)
+	return countedFile{file, f}, nil
+}
+
+func (f *files) Open(name string) (disk.File, error) { return f.count(f.FS.Open(name)) }
+
+func (f *files) Create(name string) (disk.File, error) { return f.count(f.FS.Create(name)) }
+
+func (f countedFile) Close() error {
+	err := f.File.Close()
+	if !errors.Is(err, fs.ErrClosed) {
+		f.of.open.Add(-1)
+	}
+	return err
+}
+
+func (f *files) Scarce() bool { return f.open.Load() > f.most }

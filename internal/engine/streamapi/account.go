@@ -1,0 +1,154 @@
+package streamapi
+
+import (
+	"context"
+	"errors"
+	"strings"
+
+	"dunlin/internal/core/meta"
+	"dunlin/internal/engine/consensus"
+	"dunlin/internal/engine/local"
+	"dunlin/internal/engine/peerrpc"
+	"dunlin/internal/proto/jsapi"
+	"dunlin/internal/proto/wire"
+)
+
+func (r *request) accountInfo() {
+	t := r.svc
+	r.later(func(ctx context.Context) {
+		total := t.totalUsage(ctx)
+		tier := jsapi.Tier{Memory: total.Memory, Storage: total.Storage, Consumers: total.Consumers}
+		var tiers map[string]jsapi.Tier
+		if l := t.Limits(); l != nil {
+			tier.Limits, tiers = *l, t.tiers(l)
+		}
+		for _, a := range t.streams() {
+			c := a.Config
+			tier.Count(c)
+			if one, ok := tiers[jsapi.TierOf(c.Replicas)]; ok {
+				one.Count(c)
+				tiers[jsapi.TierOf(c.Replicas)] = one
+			}
+		}
+		r.answer(&jsapi.AccountInfoResponse{Response: r.head(nil), AccountStats: &jsapi.AccountStats{
+			Tier: tier, Tiers: tiers, Domain: t.Env.Domain,
+			API: jsapi.APIStats{Level: jsapi.APILevel, Total: total.Calls, Errors: total.Errors},
+		}})
+	})
+}
+
+// tiers are the tiers of l, with the current use by the streams on this server.
+func (s *Service) tiers(l *jsapi.AccountLimits) map[string]jsapi.Tier {
+	if len(l.Tiers) == 0 {
+		return nil
+	}
+	tiers := make(map[string]jsapi.Tier, len(l.Tiers))
+	for name, limits := range l.Tiers {
+		u := s.UsageOf(name)
+		tiers[name] = jsapi.Tier{Memory: u.Memory, Storage: u.Storage, Consumers: u.Consumers, Limits: limits}
+	}
+	return tiers
+}
+
+// accountUse is an account's use of one server.
+type accountUse struct {
+	Memory    uint64 `json:"memory"`
+	Storage   uint64 `json:"storage"`
+	Consumers int    `json:"consumers"` // of the streams that this server leads
+	Calls     uint64 `json:"calls"`
+	Errors    uint64 `json:"errors"`
+}
+
+// localUsage is the account's use of this server.
+func (s *Service) localUsage() (u accountUse) {
+	u.Memory, u.Storage = uint64(s.Quota.Stored(jsapi.MemoryStorage)), uint64(s.Quota.Stored(jsapi.FileStorage))
+	u.Calls, u.Errors = s.counts.total.Load(), s.counts.errors.Load()
+	for _, p := range s.Partitions() {
+		if p.IsLeader() {
+			u.Consumers += int(p.Usage.Consumers.Load())
+		}
+	}
+	return u
+}
+
+// totalUsage is the account's use of all servers that can be reached.
+func (s *Service) totalUsage(ctx context.Context) accountUse {
+	ctx, cancel := context.WithTimeout(ctx, listMax)
+	defer cancel()
+	sum := s.localUsage()
+	n := s.Env.Net
+	if n == nil {
+		return sum
+	}
+	peerrpc.Ask(ctx, n, n.Others(), usageRequest{s.Account.Name, true}, func(_ consensus.Node, f *usageResponse) bool {
+		sum.Memory += f.Usage.Memory
+		sum.Storage += f.Usage.Storage
+		sum.Consumers += f.Usage.Consumers
+		sum.Calls += f.Usage.Calls
+		sum.Errors += f.Usage.Errors
+		return false
+	})
+	return sum
+}
+
+// usageRequest asks a server how much of it an account uses.
+type usageRequest struct {
+	Account string `json:"account"`
+	Usage   bool   `json:"usage"`
+}
+
+type usageResponse struct {
+	Usage accountUse `json:"usage,omitzero"`
+}
+
+func (a *API) answerUsage(_ consensus.Node, q *usageRequest) (r usageResponse) {
+	if s := a.service(q.Account); s != nil {
+		r.Usage = s.localUsage()
+	}
+	return r
+}
+
+var (
+	errAccountPath = errors.New("account name can not contain path separators") // the text of nats-server
+	ErrAccountBusy = errors.New("the account is getting other limits, or has too much to do; ask again")
+)
+
+// purgeAccount deletes all streams of an account on request of the system account. Outside a cluster, if the account's
+// streams are in use, its own client does that, in order with the account's other requests.
+func (r *request) purgeAccount() {
+	api, name := r.svc.api, r.to.Account
+	if strings.ContainsAny(name, `\/`) {
+		r.fail(jsapi.ErrStreamGeneral.With(errAccountPath))
+		return
+	}
+	s := api.service(name)
+	purge := func(*local.Msg) {
+		if err := api.purge(name, s); err != nil {
+			r.fail(jsapi.ErrStreamDelete.With(api.Env.PublicText(err)))
+			return
+		}
+		r.answer(&jsapi.AccountPurgeResponse{Response: r.head(nil), Initiated: true})
+	}
+	if r.svc.group() != nil || s == nil || s.Limits() == nil {
+		purge(nil)
+	} else if !s.Client.Take(purge, new(wire.Msg)) {
+		r.fail(jsapi.ErrStreamDelete.With(ErrAccountBusy))
+	}
+}
+
+// purge deletes all streams of an account. s is nil if the server does not know the account.
+func (a *API) purge(account string, s *Service) error {
+	if s != nil && s.Closing.Load() {
+		return ErrAccountBusy
+	}
+	dir := a.Directory()
+	for _, old := range dir.List(account) {
+		if err := dir.Delete(old); err != nil && !errors.Is(err, meta.ErrDeleted) {
+			return err
+		}
+		if s != nil {
+			s.adviseStream(jsapi.SubjectStreamDeleted, "delete", old.Config.Name)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,102 @@
+package streamapi
+
+import (
+	"cmp"
+	"sync"
+	"sync/atomic"
+
+	"dunlin/internal/engine/metagroup"
+	"dunlin/internal/engine/partition"
+	"dunlin/internal/engine/peerrpc"
+	"dunlin/internal/proto/jsapi"
+)
+
+// Options are what the API needs from its server.
+type Options struct {
+	Env *partition.Env
+	// Directory returns the current directory, which changes when the server joins a meta group.
+	Directory func() Directory
+	Strict    bool  // refuse requests with unknown fields
+	Requests  int64 // how many calls of one account may wait; 0: 10,000
+}
+
+// API answers the JetStream API for all accounts of a server.
+type API struct {
+	Options
+	member    *metagroup.Member // nil outside a cluster
+	creators  creators
+	restoring atomic.Int64 // the number of streams that are being restored
+
+	mu       sync.RWMutex
+	services map[string]*Service
+}
+
+// New returns an API without accounts.
+func New(o Options) *API {
+	o.Requests = cmp.Or(o.Requests, 10_000)
+	return &API{Options: o, services: map[string]*Service{}}
+}
+
+// Join makes the API answer as part of a cluster. It is called before the first account is added.
+func (a *API) Join(m *metagroup.Member) {
+	a.member = m
+	peerrpc.Serve(a.Env.Net, "streams", a.answerInfos)
+	peerrpc.Serve(a.Env.Net, "usage", a.answerUsage)
+	peerrpc.Serve(a.Env.Net, "creator", a.answerCreator)
+}
+
+// Add begins to answer the calls of an account.
+func (a *API) Add(t *partition.Tenant) {
+	s := &Service{Tenant: t, api: a}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.services != nil {
+		a.services[t.Account.Name] = s
+		s.subscribeAPI()
+	}
+}
+
+// Remove stops receiving the calls of an account.
+func (a *API) Remove(account string) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if s := a.services[account]; s != nil {
+		s.unsubscribeAPI()
+		delete(a.services, account)
+	}
+}
+
+// Close stops receiving any calls.
+func (a *API) Close() {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for _, s := range a.services {
+		s.unsubscribeAPI()
+	}
+	a.services = nil
+}
+
+// Readdress moves all subscriptions to the current prefixes of the API.
+func (a *API) Readdress() {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for _, s := range a.services {
+		s.unsubscribeAPI()
+		s.subscribeAPI()
+		s.Tenant.Readdress()
+	}
+}
+
+// Stats counts the calls of an account that this server has answered.
+func (a *API) Stats(account string) jsapi.APIStats {
+	if s := a.service(account); s != nil {
+		return jsapi.APIStats{Total: s.counts.total.Load(), Errors: s.counts.errors.Load()}
+	}
+	return jsapi.APIStats{}
+}
+
+func (a *API) service(account string) *Service {
+	a.mu.RLock()
+	defer a.mu.RUnlock()
+	return a.services[account]
+}

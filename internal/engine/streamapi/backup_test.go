@@ -1,0 +1,146 @@
+package streamapi_test
+
+import (
+	"crypto/sha512"
+	"fmt"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"dunlin/internal/base/disk"
+	"dunlin/internal/engine/journal"
+	"dunlin/internal/proto/jsapi"
+	"dunlin/internal/testkit/streamtest"
+)
+
+const always = 1 << 30
+
+// TestBackupAndRestore: a stream is restored in the same state, while clients continue.
+func TestBackupAndRestore(t *testing.T) {
+	for _, storage := range []string{"file", "memory"} {
+		t.Run(storage, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := streamtest.Start(t, disk.NewMem())
+				defer w.Stop()
+				config := `{"name":"S","subjects":["s.*"],"max_msgs_per_subject":2,"allow_msg_ttl":true,"first_seq":100,"storage":"` + storage + `"}`
+				w.Api("STREAM.CREATE.S", config, nil)
+				w.Api("CONSUMER.CREATE.S.c", `{"stream_name":"S","config":{"durable_name":"c","ack_policy":"explicit","filter_subject":"s.1"}}`, nil)
+				for n := range 300 {
+					w.Publish(fmt.Sprint("s.", n%100), fmt.Sprintf("Nats-Msg-Id: %d", n), fmt.Sprint("message ", n, strings.Repeat("x", n)))
+				}
+				replies := w.Take(1)
+				synctest.Wait()
+				before := w.Tell()
+				b := w.TakeBackup("chunks", always)
+				over := w.Listen("$JS.EVENT.ADVISORY.STREAM.SNAPSHOT_COMPLETE.S")
+				var q jsapi.SnapshotResponse
+				w.Api("STREAM.SNAPSHOT.S", `{"deliver_subject":"chunks","chunk_size":1024,"window_size":2048}`, &q)
+				if q.State.Msgs != 200 || q.Config.Name != "S" {
+					t.Errorf("%+v", q)
+				}
+				if end := <-b.Ended; end != "NATS/1.0 204\r\n\r\n" || b.Chunks < 3 {
+					t.Errorf("%d chunks end with %q", b.Chunks, end)
+				}
+				if done := <-over; strings.Contains(done, `"error"`) {
+					t.Error(done)
+				}
+				w.Api("STREAM.DELETE.S", "", nil)
+				if answer := w.Restore(config, b.Archive.String()); strings.Contains(answer, "error") {
+					t.Fatal(answer)
+				}
+				if after := w.Tell(); after != before {
+					t.Errorf("the stream was\n%s\nand is\n%s", before, after)
+				}
+				if answer := w.Publish("s.1", "Nats-Msg-Id: 250", "again"); !strings.Contains(answer, `"duplicate": true`) {
+					t.Error(answer)
+				}
+				for _, reply := range replies {
+					w.Call(reply, "+ACK") // for a message that the client received before
+				}
+				var c jsapi.ConsumerResponse
+				if w.Api("CONSUMER.INFO.S.c", "", &c); c.AckFloor.Consumer != 1 || c.NumPending != 1 {
+					t.Errorf("%+v", c.ConsumerInfo)
+				}
+			})
+		})
+	}
+}
+
+// TestBackupBreaksOff: if a client stops confirming chunks, or is not subscribed, its backup ends.
+func TestBackupBreaksOff(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := streamtest.Start(t, disk.NewMem())
+		defer w.Stop()
+		w.Api("STREAM.CREATE.S", `{"name":"S","subjects":["s.*"]}`, nil)
+		for n := range 50 {
+			w.Call("s.a", fmt.Sprintf("%x", sha512.Sum512([]byte{byte(n)}))) // this does not compress well
+		}
+		over := w.Listen("$JS.EVENT.ADVISORY.STREAM.SNAPSHOT_COMPLETE.S")
+		b := w.TakeBackup("chunks", 1)
+		w.Api("STREAM.SNAPSHOT.S", `{"deliver_subject":"chunks","chunk_size":1024,"window_size":1024}`, nil)
+		if end := <-b.Ended; end != "NATS/1.0 408 No Flow Response\r\n\r\n" || b.Chunks != 2 {
+			t.Errorf("%d chunks end with %q", b.Chunks, end)
+		}
+		if done := <-over; !strings.Contains(done, `"error":"no flow response"`) {
+			t.Error(done)
+		}
+		begun := time.Now()
+		w.Api("STREAM.SNAPSHOT.S", `{"deliver_subject":"nobody","chunk_size":1024}`, nil)
+		if done := <-over; !strings.Contains(done, `"error":"no interest"`) || time.Since(begun) != 2*time.Second {
+			t.Error(done, time.Since(begun))
+		}
+		for body, says := range map[string]string{
+			"": "bad request", "{}": "bad request", `{"deliver_subject":"a.*"}`: "deliver subject not valid", `{"deliver_subject":"s.a"}`: "deliver subject not valid",
+		} {
+			if answer := w.Call("$JS.API.STREAM.SNAPSHOT.S", body); !strings.Contains(answer, says) {
+				t.Errorf("%s: %s", body, answer)
+			}
+		}
+	})
+}
+
+// TestRestoreOnThreeServers: the replicas of a restored stream are equal, and one of them may fail.
+func TestRestoreOnThreeServers(t *testing.T) {
+	for _, config := range []string{`,"num_replicas":3`, `,"num_replicas":3,"storage":"memory"`, `,"num_replicas":1`, `,"num_replicas":1,"storage":"memory"`} {
+		t.Run(config, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f := streamtest.NewFlock(t, journal.Options{})
+				answer, by := f.Request("$JS.API.STREAM.RESTORE.S", `{"config":`+fmt.Sprintf(asRecorded, config)+`,"state":{}}`)
+				_, subj, ok := strings.Cut(answer, `"deliver_subject":"`)
+				if !ok {
+					t.Fatal(answer)
+				}
+				subj = strings.TrimSuffix(subj, `"}`)
+				w := f.All()[by]
+				w.Call(subj, recorded(t, "current.s2"))
+				if answer := w.Call(subj, ""); strings.Contains(answer, "error") || !strings.Contains(answer, `"messages":14,`) {
+					t.Fatal(answer)
+				}
+				f.Until("$JS.API.CONSUMER.INFO.S.work", "", `"ack_floor":{"consumer_seq":2,"stream_seq":4`)
+				if !strings.Contains(config, "3") {
+					f.KillAll()
+					return
+				}
+				time.Sleep(time.Minute) // until the others have copied it
+				for range 3 {
+					answer, leader := f.Request("s.a", "more")
+					if !strings.Contains(answer, `"seq"`) {
+						t.Fatal(answer)
+					}
+					if answer, _ := f.Request("$JS.API.STREAM.MSG.GET.S", `{"seq":16}`); !strings.Contains(answer, `"subject":"s.t"`) {
+						t.Errorf("server %d: %s", leader, answer)
+					}
+					f.Start(leader, f.Kill(leader))
+					time.Sleep(time.Minute)
+				}
+				for self, w := range f.All() {
+					if fault := w.Engine.Health("A", "S", ""); fault != nil {
+						t.Errorf("server %d: %+v", self, fault)
+					}
+				}
+				f.KillAll()
+			})
+		})
+	}
+}

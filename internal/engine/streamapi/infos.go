@@ -1,0 +1,146 @@
+package streamapi
+
+import (
+	"context"
+	"encoding/json"
+	"maps"
+	"slices"
+	"strconv"
+	"time"
+
+	"dunlin/internal/base/task"
+	"dunlin/internal/core/meta"
+	"dunlin/internal/engine/consensus"
+	"dunlin/internal/engine/local"
+	"dunlin/internal/engine/partition"
+	"dunlin/internal/engine/peerrpc"
+	"dunlin/internal/proto/jsapi"
+)
+
+// awaitInfo calls then with the info of a stream once the revision a is in force, or else fail. It does not block.
+func (r *request) awaitInfo(a *meta.Assignment, wait time.Duration, then func(*jsapi.StreamInfo), fail func(*jsapi.Error)) {
+	s := r.svc
+	if p := s.Env.Partition(a.ID); p != nil && s.group() == nil {
+		r.loop = p
+		p.OnReplica(r.who, func(h partition.Handle) { then(h.Info(true)) }, fail)
+		return
+	}
+	started := s.Env.Tasks.Go("ask a leader", func(ctx context.Context) {
+		ctx, cancel := context.WithTimeout(ctx, wait)
+		defer cancel()
+		if info := s.askLeader(ctx, a); info != nil {
+			then(info)
+		} else {
+			fail(jsapi.ErrClusterNotAvail)
+		}
+	})
+	if !started {
+		fail(jsapi.ErrClusterNotAvail)
+	}
+}
+
+// Time limits for a question to the leader of a stream.
+const (
+	leaderMax   = 4 * time.Second // clients wait five
+	leaderAgain = 20 * time.Millisecond
+)
+
+// hdrRevision asks a leader to answer only once it has a certain revision of the stream's configuration.
+const hdrRevision = "Dunlin-Revision"
+
+// askLeader gets a stream's info from its leader, nil if none answers.
+func (s *Service) askLeader(ctx context.Context, e *meta.Assignment) *jsapi.StreamInfo {
+	answers, reply := make(chan *jsapi.StreamInfo, 1), "_INBOX."+partition.NewID()
+	sub := s.Client.Subscribe(reply, "", func(m *local.Msg) {
+		var a jsapi.StreamInfoResponse
+		// a server may still have a deleted stream of that name
+		if json.Unmarshal(m.Payload, &a) == nil && a.Error == nil && a.StreamInfo != nil && a.Created.Equal(e.Created) {
+			select {
+			case answers <- a.StreamInfo:
+			default: // one is enough
+			}
+		}
+	})
+	defer sub.Unsubscribe()
+	header := []byte("NATS/1.0\r\n" + hdrRevision + ": " + strconv.FormatUint(e.Revision, 10) + "\r\n\r\n")
+	for again := leaderAgain; ; again = min(2*again, time.Second) {
+		s.Client.Request(s.Env.CallSubject("$JS.API.STREAM.INFO."+e.Config.Name), reply, header, nil)
+		wait := time.NewTimer(again)
+		select {
+		case info := <-answers:
+			wait.Stop()
+			return info
+		case <-ctx.Done():
+			wait.Stop()
+			return nil
+		case <-wait.C:
+		}
+	}
+}
+
+// How long the leaders of streams may take to answer for a list. Clients wait for five seconds.
+const (
+	listMax   = 2 * time.Second
+	listAgain = 50 * time.Millisecond // a stream may be about to elect a leader
+)
+
+// infosRequest asks a server for the info of the streams that it leads.
+type infosRequest struct {
+	Account string   `json:"account"`
+	Streams []string `json:"streams"`
+}
+
+type infosResponse struct {
+	Streams []*jsapi.StreamInfo `json:"streams,omitempty"`
+	Offline map[string]string   `json:"offline,omitempty"` // why a stream has no info, by name
+}
+
+func (a *API) answerInfos(_ consensus.Node, q *infosRequest) *infosResponse {
+	r, t := &infosResponse{Offline: map[string]string{}}, a.Env.Tenant(q.Account)
+	if t == nil {
+		return r
+	}
+	for _, name := range q.Streams {
+		p := t.Partition([]byte(name))
+		if p == nil || !p.IsLeader() && p.Fault() == nil {
+			continue
+		}
+		if info, err := p.Info(); info != nil {
+			r.Streams = append(r.Streams, info)
+		} else if err != nil && err != jsapi.ErrClusterNotAvail { // otherwise another server leads the stream now
+			r.Offline[name] = err.Description
+		}
+	}
+	return r
+}
+
+// streamInfos gets the info of streams from the servers that lead them, or the reason why a stream has none. Streams
+// without an answer in time have neither.
+func (a *API) streamInfos(ctx context.Context, account string, names []string) (infos map[string]*jsapi.StreamInfo, offline map[string]string) {
+	ctx, cancel := context.WithTimeout(ctx, listMax)
+	defer cancel()
+	infos, offline = map[string]*jsapi.StreamInfo{}, map[string]string{}
+	n, q := a.Env.Net, &infosRequest{account, slices.Clone(names)}
+	for _, name := range names {
+		if listed := a.member.Lookup(account, name); listed != nil {
+			if why := reachable(n, listed); why != nil {
+				offline[name] = why.Description
+			}
+		}
+	}
+	add := func(_ consensus.Node, r *infosResponse) (enough bool) {
+		for _, i := range r.Streams {
+			infos[i.Config.Name] = i
+		}
+		maps.Copy(offline, r.Offline) // another replica may still be available
+		q.Streams = slices.DeleteFunc(q.Streams, func(name string) bool { return infos[name] != nil })
+		return len(q.Streams) == 0
+	}
+	for !add(0, a.answerInfos(0, q)) && n != nil {
+		peerrpc.Ask(ctx, n, n.Others(), q, add)
+		if !slices.ContainsFunc(q.Streams, func(name string) bool { return offline[name] == "" }) || !task.Sleep(ctx, listAgain) {
+			break
+		}
+	}
+	return infos, offline
+}

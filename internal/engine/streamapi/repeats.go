@@ -1,0 +1,77 @@
+package streamapi
+
+import (
+	"hash/maphash"
+	"strconv"
+	"sync"
+	"time"
+
+	"dunlin/internal/engine/local"
+	"dunlin/internal/proto/jsapi"
+	"dunlin/internal/proto/wire"
+)
+
+// hdrResent marks a repeated call, and says how often it was repeated: the leader may change once more.
+const (
+	hdrResent = "Dunlin-Again"
+	resendMax = 3
+)
+
+// idempotent are the calls that may be executed twice: the last leader may have done so before it ended.
+var idempotent = map[jsapi.Call]bool{
+	jsapi.StreamInfoCall: true, jsapi.MsgGet: true, jsapi.ConsumerInfoCall: true, jsapi.ConsumerNames: true, jsapi.ConsumerList: true,
+	jsapi.AccountInfo: true, jsapi.StreamNames: true, jsapi.StreamList: true,
+}
+
+func (r *request) resend() {
+	r.svc.counts.open.Add(-1)
+	times, _ := strconv.Atoi(string(wire.Field(r.msg.Header, hdrResent))) // 0 if there is none
+	if times < resendMax {
+		r.svc.Client.Request(r.msg.Subject, r.msg.Reply, wire.SetField(nil, r.msg.Header, hdrResent, strconv.AppendInt(nil, int64(times+1), 10)), r.msg.Payload)
+	}
+}
+
+// arrivedCalls are the calls that new leaders on this server have received, by the hash of their subjects and the time
+// of the election. Each is remembered for at least resendWindow.
+type arrivedCalls struct {
+	mu          sync.Mutex
+	list, older map[uint64]arrived
+	rotated     time.Time // when list became older
+}
+
+// arrived says how a call arrived: from the client, and as a repetition.
+type arrived struct{ first, again bool }
+
+// arrivedMax limits their number, which takes about 2 MB. Further calls are executed twice if they arrive twice.
+const arrivedMax = 1 << 17
+
+var arrivedSeed = maphash.MakeSeed()
+
+// repeats reports whether a leader, which has led since a Unix time in ns, has already received a call. Clients may use
+// the same reply subject for several calls, so a second call from the client counts as a repetition only once, and only
+// if the call must not be executed twice.
+func (c *arrivedCalls) repeats(since int64, call jsapi.Call, m *local.Msg) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if now := time.Now(); now.Sub(c.rotated) > resendWindow {
+		c.list, c.older, c.rotated = nil, c.list, now
+	}
+	if m.Reply == "" || time.Since(time.Unix(0, since)) > resendWindow {
+		return false
+	}
+	key, again := maphash.Comparable(arrivedSeed, [2]string{m.Subject, m.Reply})+uint64(since), wire.Field(m.Header, hdrResent) != nil
+	old, had := c.list[key]
+	if !had {
+		old, had = c.older[key]
+	}
+	if c.list == nil {
+		c.list = map[uint64]arrived{}
+	}
+	if had || len(c.list) < arrivedMax {
+		c.list[key] = arrived{first: old.first || !again, again: old.again || again}
+	}
+	if again {
+		return had
+	}
+	return old.again && !old.first && !idempotent[call]
+}

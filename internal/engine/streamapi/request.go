@@ -1,0 +1,291 @@
+package streamapi
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"time"
+
+	"dunlin/internal/core/sublist"
+	"dunlin/internal/engine/broker"
+	"dunlin/internal/engine/local"
+	"dunlin/internal/engine/metagroup"
+	"dunlin/internal/engine/partition"
+	"dunlin/internal/proto/jsapi"
+	"dunlin/internal/proto/wire"
+)
+
+// request is one API call.
+type request struct {
+	svc     *Service
+	to      *jsapi.Address
+	who     sublist.Sink // the requester's connection
+	msg     *local.Msg
+	header  []byte               // of the response
+	loop    *partition.Partition // if a stream's loop makes the call; nil: the client's goroutine does
+	until   time.Time            // see awaitTurn
+	again   func()               // start
+	counted bool                 // see repeats
+	last    bool                 // this server only handles it because it was the last to lead the stream
+}
+
+// calls are the API calls that this server supports. Each is answered exactly once, immediately or from a stream's
+// loop.
+var calls = map[jsapi.Call]func(*request){
+	jsapi.AccountInfo:           (*request).accountInfo,
+	jsapi.StreamCreate:          (*request).createStream,
+	jsapi.StreamUpdate:          (*request).updateStream,
+	jsapi.StreamNames:           (*request).streamNames,
+	jsapi.StreamList:            (*request).listStreams,
+	jsapi.StreamInfoCall:        (*request).streamInfo,
+	jsapi.StreamDelete:          (*request).deleteStream,
+	jsapi.StreamPurge:           (*request).purge,
+	jsapi.StreamSnapshot:        (*request).backupStream,
+	jsapi.StreamRestore:         (*request).restoreStream,
+	jsapi.MsgGet:                (*request).getMsg,
+	jsapi.MsgDelete:             (*request).deleteMsg,
+	jsapi.ConsumerCreate:        (*request).createConsumer,
+	jsapi.ConsumerDurableCreate: (*request).createConsumer,
+	jsapi.ConsumerNames:         (*request).consumerNames,
+	jsapi.ConsumerList:          (*request).listConsumers,
+	jsapi.ConsumerInfoCall:      (*request).consumerInfo,
+	jsapi.ConsumerDelete:        (*request).deleteConsumer,
+	jsapi.ConsumerPauseCall:     (*request).pauseConsumer,
+	jsapi.ConsumerUnpin:         (*request).unpinConsumer,
+	jsapi.ConsumerReset:         (*request).resetConsumer,
+}
+
+// start executes the call, or makes it wait for earlier ones that the servers have to agree on.
+func (r *request) start() {
+	t := r.svc
+	if !jsapi.ServesLevel(wire.Field(r.msg.Header, jsapi.HdrRequiredAPILevel)) {
+		r.fail(jsapi.ErrRequiredApiLevel)
+		return
+	}
+	g := t.group()
+	if g == nil {
+		r.serve()
+		return
+	}
+	if !ofStream(r.to) && g.IsLeader() && t.arrived.repeats(g.LedSince(), r.to.Call, r.msg) {
+		t.counts.open.Add(-1)
+		return
+	}
+	if p := t.Partition([]byte(r.to.Stream)); p != nil && ofStream(r.to) && !r.counted {
+		if r.counted = true; t.arrived.repeats(p.LedSince(), r.to.Call, r.msg) {
+			t.counts.open.Add(-1)
+			return
+		}
+	}
+	if !proposes[r.to.Call] {
+		r.serve()
+	} else if !t.line.add(t.Env.Tasks, r.serve) {
+		r.fail(jsapi.ErrClusterNotAvail)
+	}
+}
+
+// serve executes the call.
+func (r *request) serve() {
+	t, to := r.svc, r.to
+	do, inCluster := calls[to.Call], clusterCalls[to.Call]
+	g := t.group()
+	switch {
+	case to.Call == jsapi.AccountPurge:
+		r.purgeAccount()
+	case inCluster != nil && g != nil && (forSystem[to.Call] || t.serves()):
+		inCluster(clusterRequest{r, g})
+	case !t.serves():
+		r.fail(jsapi.ErrNotEnabledForAccount)
+	case inCluster != nil:
+		r.fail(jsapi.ErrClusterRequired)
+	case do == nil:
+		r.fail(jsapi.ErrStreamGeneral.With(to.Call.String() + " is not served by this version of dunlin"))
+	default:
+		do(r)
+	}
+}
+
+func (r *request) head(err *jsapi.Error) jsapi.Response {
+	return jsapi.Response{Type: r.to.Call.ResponseType(), Error: err}
+}
+
+// answer sends the response, and reports it to those who audit requests.
+func (r *request) answer(v any) {
+	text := jsapi.Encode(v)
+	r.audit(text)
+	r.reply(text)
+}
+
+// reply publishes the response. A stream's loop does that itself, so that a client that creates a consumer gets the
+// response before the first message.
+func (r *request) reply(text []byte) {
+	r.svc.counts.total.Add(1)
+	r.svc.counts.open.Add(-1)
+	if r.msg.Reply == "" {
+		return // the client did not ask for a response
+	}
+	if p := r.loop; p != nil {
+		p.Reply([]byte(r.msg.Reply), r.header, text)
+		return
+	}
+	r.svc.Client.Publish(r.msg.Reply, "", r.header, text)
+}
+
+// fail responds with an error, in the format of the call's responses.
+func (r *request) fail(err *jsapi.Error) {
+	r.svc.counts.errors.Add(1)
+	head := r.head(err)
+	switch r.to.Call {
+	case jsapi.StreamInfoCall:
+		r.answer(&jsapi.StreamInfoResponse{Response: head})
+	case jsapi.StreamPurge:
+		r.answer(&jsapi.PurgeResponse{Response: head})
+	case jsapi.StreamNames:
+		r.answer(&jsapi.StreamNamesResponse{Response: head})
+	case jsapi.StreamList:
+		r.answer(&jsapi.StreamListResponse{Response: head, Streams: []*jsapi.StreamInfo{}})
+	case jsapi.ConsumerNames:
+		r.answer(&jsapi.ConsumerNamesResponse{Response: head, Consumers: []string{}})
+	case jsapi.ConsumerList:
+		r.answer(&jsapi.ConsumerListResponse{Response: head, Consumers: []*jsapi.ConsumerInfo{}})
+	case jsapi.ConsumerPauseCall:
+		r.answer(&jsapi.PauseResponse{Response: head})
+	case jsapi.ConsumerReset:
+		r.answer(&jsapi.ResetResponse{Response: head})
+	default:
+		r.answer(head)
+	}
+}
+
+// decode parses the request's body. If it is invalid, it sends an error and returns false.
+func (r *request) decode(into any) bool {
+	if err := jsapi.Decode(r.msg.Payload, into, r.svc.api.Strict); err != nil {
+		r.fail(err)
+		return false
+	}
+	return true
+}
+
+// empty refuses a body for calls that have none. An object without fields counts as no body.
+func (r *request) empty() bool {
+	if !jsapi.EmptyBody(r.msg.Payload) {
+		r.fail(jsapi.ErrNotEmptyRequest)
+		return false
+	}
+	return true
+}
+
+// partition returns the stream that the subject names, or responds that it does not exist.
+func (r *request) partition() *partition.Partition {
+	p := r.svc.Partition([]byte(r.to.Stream))
+	if p == nil {
+		r.fail(jsapi.ErrStreamNotFound)
+	}
+	return p
+}
+
+// on continues the request in the loop of a partition that this server leads.
+func (r *request) on(p *partition.Partition, run func(partition.Handle)) {
+	r.loop = p
+	p.OnLeader(r.who, run, func(why *jsapi.Error, retry bool) {
+		if !retry || !waits(r.to, len(r.msg.Reply), r.msg.Header) {
+			r.fail(why)
+			return
+		}
+		r.loop = nil
+		r.awaitTurn(p) // this server is handing over
+	})
+}
+
+// onLatest is on for requests that have to see everything that was acknowledged before, on any server.
+func (r *request) onLatest(p *partition.Partition, run func(partition.Handle)) {
+	log := p.Log()
+	if log == nil {
+		r.on(p, run)
+		return
+	}
+	log.Read(func(ok bool) {
+		if ok {
+			r.loop = p
+			p.OnReplica(r.who, run, r.fail)
+		} else {
+			r.fail(jsapi.ErrClusterNotAvail)
+		}
+	})
+}
+
+// withConsumer continues the request in the loop, with the consumer that its subject names.
+func (r *request) withConsumer(run func(h partition.Handle, c *partition.Consumer)) {
+	p := r.partition()
+	if p == nil {
+		return
+	}
+	r.on(p, func(h partition.Handle) {
+		h.InTurn(r.to.Consumer, func() {
+			if c := h.Consumer(r.to.Consumer); c != nil {
+				run(h, c)
+			} else {
+				r.fail(jsapi.ErrConsumerNotFound)
+			}
+		}, r.fail)
+	})
+}
+
+// audit publishes the request and its response, if a client subscribes to that.
+func (r *request) audit(response []byte) {
+	t := r.svc
+	if !t.Listens(jsapi.SubjectAPIAudit) {
+		return
+	}
+	a := jsapi.APIAudit{
+		Event: partition.NewEvent(jsapi.TypeAPIAudit), Server: t.Env.Server, Subject: r.msg.Subject,
+		Request: string(r.msg.Payload), Response: string(response), Domain: t.Env.Domain,
+	}
+	if from, ok := r.who.(broker.Requestor); ok {
+		a.Client = json.RawMessage(from.RequestInfo(nil, broker.Full, ""))
+	}
+	t.Client.Publish(jsapi.SubjectAPIAudit, "", nil, jsapi.Encode(&a))
+}
+
+// success responds to a call that returns nothing.
+func (r *request) success() { r.answer(&jsapi.Done{Response: r.head(nil), Success: true}) }
+
+// decodeOptional parses a request whose body is optional. Anything that is not JSON counts as missing, as with nats-server.
+func (r *request) decodeOptional(into any) bool {
+	if body := bytes.TrimSpace(r.msg.Payload); len(body) == 0 || body[0] != '{' {
+		return true
+	}
+	return r.decode(into)
+}
+
+// requesterInfo describes the requester, for events.
+func (r *request) requesterInfo() jsapi.EventClient {
+	if from, ok := r.who.(broker.Requestor); ok {
+		return json.RawMessage(from.RequestInfo(nil, broker.Full, ""))
+	}
+	return nil
+}
+
+// later sends a response once other servers have answered. It does not block other calls.
+func (r *request) later(answer func(ctx context.Context)) {
+	if r.svc.Env.Net == nil {
+		answer(r.svc.Env.Tasks.Context())
+		return
+	}
+	if !r.svc.Env.Tasks.Go("ask other servers", answer) {
+		r.fail(jsapi.ErrClusterNotAvail)
+	}
+}
+
+// refusalOf is the error for a client whose order was refused.
+func refusalOf(err error, otherwise *jsapi.Error) *jsapi.Error {
+	var known *jsapi.Error
+	switch {
+	case errors.As(err, &known):
+		return known
+	case errors.Is(err, metagroup.ErrNoQuorum):
+		return jsapi.ErrClusterNotAvail
+	}
+	return otherwise.With(err)
+}

@@ -1,0 +1,330 @@
+package streamapi
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"time"
+
+	"dunlin/internal/core/meta"
+	"dunlin/internal/core/stream"
+	"dunlin/internal/engine/archive"
+	"dunlin/internal/engine/local"
+	"dunlin/internal/engine/metagroup"
+	"dunlin/internal/engine/partition"
+	"dunlin/internal/engine/replica"
+	"dunlin/internal/proto/jsapi"
+	"dunlin/internal/proto/wire"
+)
+
+// A stream that is being restored is invisible until its archive has been read completely:
+//
+//  1. It is added to the catalog as a deleted stream. If the server crashes from here on, the next start removes its
+//     files.
+//  2. The client sends the archive in chunks, which go to the stream's folder as they arrive. Each one is answered
+//     once there is room for the next one.
+//  3. An empty chunk ends the archive. The folder gets its only checkpoint.
+//  4. The stream is listed with all others, and opened from the folder as after a restart.
+
+const (
+	// restoreSubject is the prefix of the subjects for chunks; the stream and an id follow.
+	restoreSubject = "$JS.SNAPSHOT.RESTORE."
+	// restoreSilence is how long a client may take to send the next chunk.
+	restoreSilence = 30 * time.Second
+	// restoresMax is how many streams a server restores at the same time.
+	restoresMax = 64
+	// roomCheckBytes is the number of bytes after which to check again that there is enough room.
+	roomCheckBytes = 1 << 20
+)
+
+var (
+	errSilence  = fmt.Errorf("the client has sent nothing for %s", restoreSilence)
+	errRestores = fmt.Errorf("this server is already restoring %d streams; try again later", restoresMax)
+)
+
+// restoreJob is a stream that a client is sending.
+type restoreJob struct {
+	svc        *Service
+	assignment *meta.Assignment
+	state      jsapi.StreamState // as the client reports it
+	by         *request
+	who        jsapi.EventClient
+	begun      time.Time
+	near       string        // the cluster that it belongs to, if there are several
+	client     *local.Client // receives the chunks
+
+	to      *replica.Restoration
+	found   *jsapi.StreamState // according to the archive
+	checkAt uint64             // the number of message bytes at which to check again that there is enough room
+	chunks  *io.PipeWriter
+	bytes   int64         // of chunks
+	silent  *time.Timer   // limits how long the client may take to send the next chunk
+	read    chan struct{} // closed when the archive has ended or is invalid
+	err     error         // what is wrong with the archive, once it was read
+}
+
+func (r *request) restoreStream() {
+	var q jsapi.RestoreRequest
+	if len(r.msg.Payload) == 0 {
+		r.fail(jsapi.ErrBadRequest)
+		return
+	}
+	if !r.decode(&q) || !r.allowsDeadLetter(&q.Config) {
+		return
+	}
+	t, config := r.svc, &q.Config
+	job := &restoreJob{
+		svc: t, state: q.State, by: r, who: r.requesterInfo(), begun: time.Now().UTC(), read: make(chan struct{}),
+		assignment: t.newStream(config),
+	}
+	if config.Name != r.to.Stream {
+		r.fail(jsapi.ErrStreamMismatch)
+		return
+	}
+	job.near = r.clusterOfClient(config)
+	if err := job.check(); err != nil {
+		r.fail(err)
+		return
+	}
+	subj, err := job.begin()
+	if err != nil {
+		r.fail(refusalOf(err, jsapi.ErrStreamRestore))
+		return
+	}
+	t.Client.Publish(jsapi.SubjectRestoreCreate+config.Name, "", nil, jsapi.Encode(&jsapi.RestoreCreate{
+		Event: partition.NewEvent(jsapi.TypeRestoreCreate), Stream: config.Name, Client: job.who, Domain: t.Env.Domain,
+	}))
+	r.answer(&jsapi.RestoreResponse{Response: r.head(nil), DeliverSubject: subj})
+}
+
+// check applies the checks for new streams.
+func (job *restoreJob) check() *jsapi.Error {
+	t, config := job.svc, job.assignment.Config
+	dir := t.api.Directory()
+	if dir.Lookup(t.Account.Name, config.Name) != nil {
+		return jsapi.ErrStreamNameExistRestoreFailed
+	}
+	scope := t.scope(false)
+	scope.Restoring = true
+	if err := jsapi.CheckStream(config, scope); err != nil {
+		return err
+	}
+	return dir.Place(t.Tenant, job.assignment, job.near, true)
+}
+
+// begin creates the folder, and returns the subject for the chunks.
+func (job *restoreJob) begin() (subj string, err error) {
+	e := job.svc.Env
+	if job.svc.api.restoring.Add(1) > restoresMax {
+		job.svc.api.restoring.Add(-1)
+		return "", errRestores
+	}
+	if job.to, err = job.svc.api.Directory().Stage(job.assignment); err != nil {
+		job.svc.api.restoring.Add(-1)
+		return "", err
+	}
+	from, to := io.Pipe()
+	job.chunks = to
+	if !e.Tasks.Go("restore", func(ctx context.Context) { job.run(ctx, from) }) {
+		return "", partition.ErrStopping
+	}
+	job.client = local.New(job.svc.Account, e.Tasks, "", rand.Uint64())
+	subj = restoreSubject + job.assignment.Config.Name + "." + partition.NewID()
+	job.silent = time.AfterFunc(restoreSilence, func() { e.Tasks.Run(job.giveUp) })
+	job.client.Subscribe(subj, "", job.receiveChunk)
+	return subj, nil
+}
+
+// run reads the archive. If it is invalid, everything is removed.
+func (job *restoreJob) run(ctx context.Context, from *io.PipeReader) {
+	stop := context.AfterFunc(ctx, func() { from.CloseWithError(partition.ErrStopping) })
+	defer stop()
+	defer job.svc.api.restoring.Add(-1)
+	defer close(job.read)
+	if job.err = archive.Read(from, job); job.err == nil {
+		job.err = job.end()
+	}
+	if job.err != nil {
+		from.CloseWithError(job.err)
+		job.discard()
+	}
+}
+
+func (job *restoreJob) discard() {
+	e := job.svc.Env
+	if err := errors.Join(job.to.Discard(), job.svc.api.Directory().Unstage(job.assignment)); err != nil && e.Tasks.Context().Err() == nil {
+		e.Log.Warn(fmt.Sprintf("Files of the stream %q, which was not restored, are left behind until the next start: %v", job.assignment.Config.Name, err))
+	}
+}
+
+// giveUp ends a restore whose client has stopped sending.
+func (job *restoreJob) giveUp() {
+	job.chunks.CloseWithError(errSilence)
+	job.client.Close()
+	<-job.read
+	job.complete()
+}
+
+// receiveChunk handles the next chunk.
+func (job *restoreJob) receiveChunk(m *local.Msg) {
+	if !job.silent.Stop() {
+		return // it comes too late
+	}
+	if len(m.Payload) > 0 {
+		job.bytes += int64(len(m.Payload))
+		_, _ = job.chunks.Write(m.Payload) // an error becomes the answer to the last chunk
+		m.Respond(nil, nil)
+		job.silent.Reset(restoreSilence)
+		return
+	}
+	job.chunks.Close()
+	<-job.read
+	job.client.Close()
+	t, reply := job.svc, m.Reply
+	enter := func() { job.activate(reply) }
+	if t.group() != nil && t.line.add(t.Env.Tasks, enter) || t.Client.Take(func(*local.Msg) { enter() }, new(wire.Msg)) {
+		return
+	}
+	job.discard()
+}
+
+// activate makes the stream available to clients. Like all changes of the account's list of streams, it waits for its
+// turn.
+func (job *restoreJob) activate(reply string) {
+	if job.err != nil { // everything has already been removed
+		job.answer(reply, nil, job.err)
+		return
+	}
+	if err := job.create(); err != nil {
+		if !errors.Is(err, metagroup.ErrNoQuorum) { // otherwise the others may still decide that it exists
+			job.discard()
+		}
+		job.answer(reply, nil, err)
+		return
+	}
+	job.svc.adviseStream(jsapi.SubjectStreamCreated, "create", job.assignment.Config.Name)
+	job.by.awaitInfo(job.assignment, restoreSilence,
+		func(info *jsapi.StreamInfo) { job.answer(reply, info, nil) }, func(err *jsapi.Error) { job.answer(reply, nil, err) })
+}
+
+// create adds the stream to the directory.
+func (job *restoreJob) create() error {
+	if !job.svc.serves() {
+		return jsapi.ErrNotEnabledForAccount
+	}
+	if err := job.check(); err != nil { // other streams may exist by now
+		return err
+	}
+	if err := job.checkRoom(); err != nil {
+		return err
+	}
+	return job.svc.api.Directory().Create(job.svc.Tenant, job.assignment, job.inMemory())
+}
+
+// answer answers the last chunk.
+func (job *restoreJob) answer(reply string, info *jsapi.StreamInfo, err error) {
+	a := &jsapi.StreamCreateResponse{Response: jsapi.Response{Type: jsapi.StreamCreate.ResponseType()}, StreamInfo: info}
+	if err != nil {
+		a.Error = jsapi.ErrStreamRestore.With(job.svc.Env.PublicText(err))
+	} else {
+		a.Domain = "" // the form that clients know
+	}
+	job.complete()
+	if reply != "" {
+		job.svc.Client.Publish(reply, "", nil, jsapi.Encode(a))
+	}
+}
+
+// complete announces the end of the restore, whatever its result.
+func (job *restoreJob) complete() {
+	t, name := job.svc, job.assignment.Config.Name
+	t.Client.Publish(jsapi.SubjectRestoreComplete+name, "", nil, jsapi.Encode(&jsapi.RestoreComplete{
+		Event: partition.NewEvent(jsapi.TypeRestoreComplete), Stream: name, Start: job.begun, End: time.Now().UTC(), Bytes: job.bytes, Client: job.who, Domain: t.Env.Domain,
+	}))
+}
+
+// inMemory is the initial content of a stream without files.
+func (job *restoreJob) inMemory() *replica.Restoration {
+	if job.to.Durable() {
+		return nil
+	}
+	return job.to
+}
+
+// checkRoom checks that the account and this server have enough room for what was read so far.
+func (job *restoreJob) checkRoom() error {
+	server, config := job.svc.Env.Quota, job.assignment.Config
+	_, bytes := job.to.Store.Held()
+	if left, limited := job.svc.Quota.Left(config); limited && int64(bytes) > left {
+		return jsapi.ErrAccountResourcesExceeded
+	}
+	if err := server.CheckRoom(config.Storage, int64(bytes)); err != nil {
+		return err
+	}
+	if job.to.Durable() && !server.Disk.Accepts() {
+		return jsapi.ErrStorageResourcesExceeded
+	}
+	job.checkAt = bytes + roomCheckBytes
+	return nil
+}
+
+// end completes the files.
+func (job *restoreJob) end() error {
+	state := job.found
+	if state == nil {
+		state = &job.state
+	}
+	return job.to.Finish(state.FirstSeq, state.LastSeq, jsapi.Nanos(state.LastTime))
+}
+
+// State implements archive.Handler.
+func (job *restoreJob) State(s *jsapi.StreamState) error {
+	job.found = s
+	return jsapi.CheckTimes(s)
+}
+
+// Message implements archive.Handler.
+func (job *restoreJob) Message(m *stream.Message) error {
+	if _, bytes := job.to.Store.Held(); bytes >= job.checkAt {
+		if err := job.checkRoom(); err != nil {
+			return err
+		}
+	}
+	return job.to.Add(m)
+}
+
+// Removed implements archive.Handler.
+func (job *restoreJob) Removed(first, last uint64) error { return job.to.Remove(first, last) }
+
+// Consumer implements archive.Handler. The consumer's configuration is checked like a client's request.
+func (job *restoreJob) Consumer(c *archive.Consumer) error {
+	config := c.Config.FitTo(job.assignment.Config)
+	if config.Name == "" {
+		config.Name = c.Name
+	}
+	if config.Name != c.Name || config.Durable != "" && config.Durable != c.Name {
+		return fmt.Errorf("consumer %q has another name in its configuration", c.Name)
+	}
+	if err := jsapi.CheckTimes(config); err != nil {
+		return fmt.Errorf("consumer %q: %w", c.Name, err)
+	}
+	scope := &jsapi.ConsumerScope{
+		Stream: job.assignment.Config, Clustered: job.svc.Env.Net != nil,
+		Others: func(yield func(*jsapi.ConsumerConfig) bool) {
+			for _, other := range job.to.Consumers.ByName {
+				if !yield(other.Saved.Config) {
+					return
+				}
+			}
+		},
+	}
+	if err := jsapi.CheckConsumer(config, scope); err != nil {
+		return fmt.Errorf("consumer %q: %w", c.Name, err)
+	}
+	if config.Push() && !job.by.mayDeliver(config.DeliverSubject) {
+		return fmt.Errorf("consumer %q: permissions violation for delivery to %q", c.Name, config.DeliverSubject)
+	}
+	return job.to.AddConsumer(c.Name, &replica.SavedConsumer{Created: job.begun, Config: config}, &c.Positions)
+}

@@ -1,0 +1,218 @@
+package streamapi
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"dunlin/internal/core/meta"
+	"dunlin/internal/core/sublist"
+	"dunlin/internal/engine/consensus"
+	"dunlin/internal/engine/local"
+	"dunlin/internal/engine/partition"
+	"dunlin/internal/engine/peerrpc"
+	"dunlin/internal/proto/jsapi"
+	"dunlin/internal/proto/wire"
+)
+
+// How long a call waits for a leader. An election takes about a second.
+const (
+	leaderWait = 2 * time.Second
+	leaderLook = 20 * time.Millisecond
+)
+
+// leaderless returns the reason why no server answers a call that is published to a subject; nil if one does.
+func (s *Service) leaderless(to *jsapi.Address, subj []byte) *jsapi.Error {
+	g := s.group()
+	if ofStream(to) {
+		if p := s.Partition([]byte(to.Stream)); p != nil {
+			if log := p.Log(); log != nil && !s.reaches(peerrpc.LeaderOf(log, p.Assignment().Locations()), p.IsLeader(), subj) {
+				return jsapi.ErrClusterNotAvail
+			}
+			return nil
+		}
+		if g != nil {
+			if a := g.Lookup(s.Account.Name, to.Stream); a != nil {
+				return reachable(s.Env.Net, a)
+			}
+		}
+	}
+	if g == nil || g.IsMerging() || !s.reaches(g.Log().Leader(), g.IsLeader(), subj) {
+		return jsapi.ErrClusterNotAvail
+	}
+	return nil
+}
+
+// reaches reports whether a leader receives what clients of the account publish to a subject, and answers it. In the
+// first moments of a cluster, the servers may already have a leader, but no route yet that carries the account. A
+// server that was just elected starts to lead when it has applied the whole log.
+func (s *Service) reaches(server consensus.Node, leads bool, subj []byte) bool {
+	members := s.Env.Net
+	switch {
+	case server == s.Env.Net.Self:
+		return leads
+	case server == 0 || !s.Env.Net.IsUp(server):
+		return false
+	case members.Reaches == nil:
+		return true
+	}
+	peers := members.Peers()
+	i := slices.IndexFunc(peers, func(p peerrpc.Peer) bool { return p.Node == server })
+	return i < 0 || peers[i].Cluster != s.Env.Net.ClusterName() || // gateways send everything until they know the interest
+		members.Reaches(peers[i].Name, s.Account, subj)
+}
+
+// reachable returns the reason why a stream on other servers cannot have a leader; nil if it can.
+func reachable(n *peerrpc.Network, a *meta.Assignment) *jsapi.Error {
+	if a.Aside != "" {
+		return jsapi.ErrStreamOfflineReason.With(a.Aside)
+	}
+	there := 0
+	for _, c := range a.Replicas {
+		if n.IsUp(c.Server) {
+			there++
+		}
+	}
+	switch {
+	case there == 0:
+		return jsapi.ErrStreamOffline
+	case 2*there <= len(a.Replicas):
+		return jsapi.ErrClusterNotAvail
+	}
+	return nil
+}
+
+// elected reports whether this server will answer a call about the list of streams as soon as it leads.
+func (s *Service) elected(to *jsapi.Address) bool {
+	g := s.group()
+	return !ofStream(to) && g != nil && g.Log().Leader() == s.Env.Net.Self && !g.IsLeader()
+}
+
+// holdLeaderless keeps a call that no server answers because there is no leader. Only the client's own server does that, and a
+// server that is about to lead. If there is a leader soon, it sends the call again.
+func (s *Service) holdLeaderless(to *jsapi.Address, m *wire.Msg, b *sublist.Batch) bool {
+	if _, server := b.Origin.(sublist.PeerSink); server && !s.elected(to) || len(m.Reply) == 0 || to.Call == jsapi.ConsumerNext || to.Call == jsapi.DirectGet {
+		return false
+	}
+	if forSystem[to.Call] && !s.Account.IsSystem || s.leaderless(to, m.Subject) == nil {
+		return false
+	}
+	who := b.Origin
+	return s.Client.Take(func(m *local.Msg) {
+		r := &request{svc: s, to: to, who: who, msg: m}
+		r.again = r.start
+		if !s.admit() {
+			r.fail(jsapi.ErrClusterNotAvail)
+			return
+		}
+		r.later(r.awaitLeader)
+	}, m)
+}
+
+func (r *request) awaitLeader(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, leaderWait)
+	defer cancel()
+	look := time.NewTicker(leaderLook)
+	defer look.Stop()
+	for {
+		why := r.svc.leaderless(r.to, []byte(r.msg.Subject))
+		if why == nil && r.svc.answers(r.to) {
+			r.start()
+			return
+		}
+		if why == nil {
+			r.resend()
+			return
+		}
+		select {
+		case <-ctx.Done():
+			r.fail(why)
+			return
+		case <-look.C:
+		}
+	}
+}
+
+// While the leader of a stream is changing, each server may receive calls about the stream when it is not the leader.
+// The last leader keeps them, as do others where that can do no harm, and the new leader executes them. Servers that do
+// not become the leader send them again, marked, and the leader drops those that it has already received.
+
+const (
+	turnLook     = 10 * time.Millisecond
+	resendWindow = 2 * leaderWait // for that long after an election, calls may be repeated
+)
+
+// waits reports whether a call should wait for the next leader if there is none. A call that requests another leader
+// should not.
+func waits(to *jsapi.Address, reply int, header []byte) bool {
+	switch to.Call {
+	case jsapi.ConsumerNext, jsapi.DirectGet, jsapi.StreamStepDown, jsapi.ConsumerStepDown:
+		return false
+	}
+	return reply > 0 && ofStream(to) && wire.Field(header, hdrRevision) == nil
+}
+
+// holdForLeader keeps a call about a stream whose leader is changing.
+func (s *Service) holdForLeader(to *jsapi.Address, m *wire.Msg, b *sublist.Batch) bool {
+	header := m.Body[:m.Header]
+	if !waits(to, len(m.Reply), header) {
+		return false
+	}
+	p := s.Partition([]byte(to.Stream))
+	if p == nil || p.Log() == nil {
+		return false
+	}
+	who := b.Origin
+	last := false
+	switch _, server := who.(sublist.PeerSink); {
+	case p.LedLast(), idempotent[to.Call] && wire.Field(header, hdrResent) == nil:
+		if p.LedElsewhere() && !p.Log().Between() {
+			return false // that leader has received the call, too
+		}
+		last = !idempotent[to.Call]
+	case p.LedElsewhere(), server && wire.Field(header, hdrResent) == nil:
+		return false
+	}
+	return s.Client.Take(func(m *local.Msg) {
+		r := &request{svc: s, to: to, who: who, msg: m}
+		r.again, r.last = r.start, last
+		if !s.admit() {
+			r.fail(jsapi.ErrClusterNotAvail)
+			return
+		}
+		r.awaitTurn(p)
+	}, m)
+}
+
+// awaitTurn executes the call when this server leads the stream, or sends it again when another one does.
+func (r *request) awaitTurn(p *partition.Partition) {
+	if r.until.IsZero() {
+		r.until = time.Now().Add(leaderWait)
+	}
+	r.later(func(ctx context.Context) {
+		ctx, cancel := context.WithDeadline(ctx, r.until)
+		defer cancel()
+		look := time.NewTicker(turnLook)
+		defer look.Stop()
+		for {
+			select {
+			case <-ctx.Done():
+				r.fail(jsapi.ErrClusterNotAvail) // a client that already has an answer ignores this one
+				return
+			case <-look.C:
+			}
+			elsewhere, here := p.LedElsewhere(), p.IsLeader()
+			switch {
+			case r.last && (here || elsewhere && !p.LedLast()): // the leader in between has handled the call
+				r.svc.counts.open.Add(-1)
+				return
+			case elsewhere:
+				r.resend()
+				return
+			case here:
+				r.again()
+				return
+			}
+		}
+	})
+}
