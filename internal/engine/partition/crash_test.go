@@ -25,17 +25,17 @@ func TestAcknowledgedSurvivesACrash(t *testing.T) {
 			w := streamtest.Start(t, fs)
 			w.Api("STREAM.CREATE.S", `{"name":"S","subjects":["s.>"]}`, nil)
 			w.Api("CONSUMER.CREATE.S.c", `{"stream_name":"S","config":{"durable_name":"c","ack_policy":"explicit"}}`, nil)
-			stored, settled := 0, uint64(0)
+			stored, settled, open := 0, uint64(0), ""
 			for range 3 {
 				fs.CrashAt(fs.Changes() + 1 + r.IntN(60))
-				stored, settled = work(w, r, stored, settled)
+				stored, settled = work(w, r, stored, settled, &open)
 				w.Stop()
 				if r.IntN(2) == 0 {
 					fs = fs.Kill()
 					w = streamtest.Start(t, fs)
 					check(w, stored, settled)
 					fs.CrashAt(fs.Changes() + 1 + r.IntN(20))
-					stored, settled = work(w, r, stored, settled)
+					stored, settled = work(w, r, stored, settled, &open)
 					w.Stop()
 				}
 				fs = fs.Restart(r.Uint64())
@@ -48,8 +48,13 @@ func TestAcknowledgedSurvivesACrash(t *testing.T) {
 }
 
 // work publishes until the disk fails. It returns how many messages were acknowledged, and the last one whose
-// consumption was confirmed.
-func work(w *streamtest.Server, r *rand.Rand, stored int, settled uint64) (int, uint64) {
+// consumption was confirmed. open is the reply subject of a delivery whose acknowledgement is not confirmed. That is
+// repeated first: the log may have the delivery alone, which would hold back the ack floor.
+func work(w *streamtest.Server, r *rand.Rand, stored int, settled uint64, open *string) (int, uint64) {
+	if *open != "" && !w.Confirms(*open) {
+		return stored, settled
+	}
+	*open = ""
 	for {
 		var acks []<-chan string
 		for range 1 + r.IntN(5) {
@@ -67,6 +72,7 @@ func work(w *streamtest.Server, r *rand.Rand, stored int, settled uint64) (int, 
 		reply, _, _ := strings.Cut(got, "\n")
 		if to, ok := jsapi.ParseAckAddress([]byte(reply)); ok {
 			if !w.Confirms(reply) {
+				*open = reply
 				return stored, settled
 			}
 			settled = max(settled, to.StreamSeq)
