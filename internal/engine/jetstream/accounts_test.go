@@ -12,7 +12,6 @@ import (
 	"dunlin/internal/base/disk"
 	"dunlin/internal/core/account"
 	"dunlin/internal/engine/consensus"
-	"dunlin/internal/engine/journal"
 	"dunlin/internal/engine/local"
 	"dunlin/internal/proto/jsapi"
 	"dunlin/internal/testkit"
@@ -24,7 +23,7 @@ import (
 func TestAnAccountLosesItsStreamsUnderLoad(t *testing.T) {
 	w := streamtest.Start(t, disk.NewMem())
 	defer w.Stop()
-	w.Api("STREAM.CREATE.S", `{"name":"S","subjects":["s"]}`, nil)
+	w.API("STREAM.CREATE.S", `{"name":"S","subjects":["s"]}`, nil)
 	last, limits := uint64(0), streamtest.Unlimited
 	for round := range 100 {
 		answers := map[string]<-chan string{}
@@ -43,10 +42,10 @@ func TestAnAccountLosesItsStreamsUnderLoad(t *testing.T) {
 		}
 		stored := map[string]uint64{}
 		var info jsapi.StreamInfoResponse
-		w.Api("STREAM.INFO.S", "", &info)
+		w.API("STREAM.INFO.S", "", &info)
 		for ; last < info.State.LastSeq; last++ {
 			var m jsapi.MsgGetResponse
-			w.Api("STREAM.MSG.GET.S", fmt.Sprintf(`{"seq":%d}`, last+1), &m)
+			w.API("STREAM.MSG.GET.S", fmt.Sprintf(`{"seq":%d}`, last+1), &m)
 			stored[string(m.Message.Data)] = last + 1
 		}
 		for body, c := range answers {
@@ -105,7 +104,7 @@ func TestStreamsAreMadeWhileTheirAccountLosesThem(t *testing.T) {
 func TestUnavailableStreamsAreLogged(t *testing.T) {
 	fs := disk.NewMem()
 	w := streamtest.Start(t, fs)
-	w.Api("STREAM.CREATE.S1", `{"name":"S1"}`, nil)
+	w.API("STREAM.CREATE.S1", `{"name":"S1"}`, nil)
 	own, limits := w.Client, streamtest.Unlimited
 	for _, name := range []string{"B", account.Global} {
 		other := account.New(name)
@@ -113,8 +112,8 @@ func TestUnavailableStreamsAreLogged(t *testing.T) {
 			t.Fatal(err)
 		}
 		w.Client = local.New(other, w.Tasks, "", 1)
-		w.Api("STREAM.CREATE.S1", `{"name":"S1"}`, nil)
-		w.Api("STREAM.CREATE.S2", `{"name":"S2"}`, nil)
+		w.API("STREAM.CREATE.S1", `{"name":"S1"}`, nil)
+		w.API("STREAM.CREATE.S2", `{"name":"S2"}`, nil)
 		w.Client.Close()
 	}
 	w.Client = own
@@ -141,7 +140,7 @@ func TestUnavailableStreamsAreLogged(t *testing.T) {
 // continues, including the redeliveries that have become due.
 func TestNobodyTakesOver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := streamtest.NewFlock(t, journal.Options{})
+		f := streamtest.NewCluster(t)
 		f.Until("$JS.API.STREAM.CREATE.S", `{"name":"S","num_replicas":3,"subjects":["s"]}`, `"did_create":true`)
 		f.Until("$JS.API.CONSUMER.DURABLE.CREATE.S.c", `{"stream_name":"S","config":{"durable_name":"c","ack_policy":"explicit","ack_wait":1000000000}}`, `"name":"c"`)
 		_, leader := f.Request("s", "job")
@@ -171,7 +170,7 @@ func TestNobodyTakesOver(t *testing.T) {
 // TestClosesWithoutAMajority: the last server of a cluster can stop although it never learns the result of a message.
 func TestClosesWithoutAMajority(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := streamtest.NewFlock(t, journal.Options{})
+		f := streamtest.NewCluster(t)
 		f.Expect("$JS.API.STREAM.CREATE.S", `{"name":"S","subjects":["s"],"num_replicas":3}`, `"did_create":true`)
 		_, leader := f.Expect("s", "first", `"seq":1`)
 		last := f.All()[leader]

@@ -23,13 +23,13 @@ import (
 func cloned(t *testing.T) (older, original *disk.Mem) {
 	small := func(o *jetstream.Options) { o.Journal = streamtest.SmallJournal }
 	w := streamtest.Start(t, disk.NewMem(), small)
-	w.Api("STREAM.CREATE.S", `{"name":"S","subjects":["s"]}`, nil)
+	w.API("STREAM.CREATE.S", `{"name":"S","subjects":["s"]}`, nil)
 	w.Call("s", "both")
 	w.Stop()
-	older = w.Fs.Kill()
-	w = streamtest.Start(t, w.Fs.Kill(), small)
+	older = w.FS.Kill()
+	w = streamtest.Start(t, w.FS.Kill(), small)
 	w.Call("s", "only the original")
-	original = w.Fs.Kill()
+	original = w.FS.Kill()
 	w.Stop()
 	return older, original
 }
@@ -37,7 +37,7 @@ func cloned(t *testing.T) (older, original *disk.Mem) {
 // withOlderClone starts a cluster that serves the older copy, and returns the disk of the original.
 func withOlderClone(t *testing.T) (f *streamtest.Cluster, original *disk.Mem) {
 	older, original := cloned(t)
-	f = &streamtest.Cluster{T: t, Servers: map[consensus.Node]*streamtest.Server{}, Finds: true, Journal: streamtest.SmallJournal}
+	f = &streamtest.Cluster{T: t, Discover: true, Journal: streamtest.SmallJournal}
 	f.Start(1, older)
 	f.Start(2, disk.NewMem())
 	f.Until("$JS.API.STREAM.NAMES", "", `"streams":["S"]`)
@@ -50,7 +50,7 @@ func TestClonedServer(t *testing.T) {
 	remove := func(f *streamtest.Cluster) { f.Until("$JS.API.STREAM.DELETE.S", "", `"success":true`) }
 	scaleUp := func(f *streamtest.Cluster) {
 		f.Until("$JS.API.STREAM.UPDATE.S", `{"name":"S","subjects":["s"],"num_replicas":3}`, `"num_replicas":3`)
-		f.Becomes("S", 1, "S1", "S2", "S3")
+		f.AwaitReplicas("S", 1, "S1", "S2", "S3")
 	}
 	restart := func(f *streamtest.Cluster) { f.Start(3, f.Kill(3)) }
 	for name, c := range map[string]struct{ before, after []func(*streamtest.Cluster) }{
@@ -66,7 +66,7 @@ func TestClonedServer(t *testing.T) {
 					step(f)
 					time.Sleep(3 * time.Second)
 				}
-				f.ServesOriginal()
+				checkServesOriginal(f)
 			})
 		})
 	}
@@ -79,12 +79,12 @@ func TestPowerFailsWhileACloneIsSetAside(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			f, original := withOlderClone(t)
 			defer f.KillAll()
-			f.WithholdRoster(3)
+			f.WithholdMetadata(3)
 			f.Start(3, original)
 			time.Sleep(time.Second) // until it has been invited
 			crash := original.Changes() + at
 			original.CrashAt(crash)
-			f.WithholdRoster(0)
+			f.WithholdMetadata(0)
 			time.Sleep(time.Second)
 			reached = original.Changes() >= crash
 			f.Start(3, f.Kill(3))
@@ -100,26 +100,26 @@ func TestPowerFailsWhileACloneIsSetAside(t *testing.T) {
 func TestClonesInTwoClusters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		older, original := cloned(t)
-		f := &streamtest.Cluster{T: t, Servers: map[consensus.Node]*streamtest.Server{}, Finds: true, Named: 2, Island: map[consensus.Node]int{3: 1, 4: 1}}
+		f := &streamtest.Cluster{T: t, Discover: true, Configured: 2, Island: map[consensus.Node]int{3: 1, 4: 1}}
 		defer f.KillAll()
 		for i, fs := range []*disk.Mem{older, disk.NewMem(), original, disk.NewMem()} {
 			f.Start(consensus.Node(i+1), fs)
 		}
 		time.Sleep(5 * time.Second)
-		for i, g := range []*streamtest.Cluster{f.Only(1, 2), f.Only(3, 4)} {
+		for i, g := range []*streamtest.Cluster{f.Subset(1, 2), f.Subset(3, 4)} {
 			g.Until("$JS.API.STREAM.UPDATE.S", `{"name":"S","subjects":["s"],"num_replicas":2}`, `"num_replicas":2`)
 			time.Sleep(5 * time.Second)
 			g.Expect("s", fmt.Sprint("cluster ", i), `"seq"`)
 		}
-		f.Meet()
-		f.BecomesOne()
+		f.JoinIslands()
+		f.AwaitMerge()
 		var last []string
 		for range 2 {
 			time.Sleep(5 * time.Second)
-			list, _ := f.Read()
+			list, _ := f.Messages()
 			last = append(last, list[len(list)-1])
 			f.Until("$JS.API.STREAM.UPDATE.S", `{"name":"S","subjects":["s"],"num_replicas":4}`, `"num_replicas":4`)
-			f.Becomes("S", uint64(len(list)), "S1", "S2", "S3", "S4")
+			f.AwaitReplicas("S", uint64(len(list)), "S1", "S2", "S3", "S4")
 			f.Until("$JS.API.STREAM.DELETE.S", "", `"success":true`)
 		}
 		if slices.Sort(last); !slices.Equal(last, []string{"cluster 0", "cluster 1"}) {
@@ -151,7 +151,7 @@ func TestCloneIsReported(t *testing.T) {
 		f.Start(3, original)
 		time.Sleep(3 * time.Second)
 		dirs, err := original.List("js/messages")
-		if err != nil || len(dirs) != 1 || !streamtest.Stored(t, original, "only the original") {
+		if err != nil || len(dirs) != 1 || !streamtest.MessagesContain(t, original, "only the original") {
 			t.Fatalf("the server has the folders %v: %v", dirs, err)
 		}
 		if got := text.Load(); got == nil || !strings.Contains(*got, dirs[0].Name) {
@@ -165,14 +165,14 @@ func TestCommandsFreeTheSpace(t *testing.T) {
 	for name, command := range map[string]func(*streamtest.Cluster){
 		"delete": func(f *streamtest.Cluster) { f.Until("$JS.API.STREAM.DELETE.S", "", `"success":true`) },
 		"account purge": func(f *streamtest.Cluster) {
-			if answer := f.Decider().System("ACCOUNT.PURGE.A", ""); !strings.Contains(answer, `"initiated":true`) {
+			if answer := f.MetaLeader().SystemRequest("ACCOUNT.PURGE.A", ""); !strings.Contains(answer, `"initiated":true`) {
 				f.T.Fatal(answer)
 			}
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				f := streamtest.Three(t)
+				f := streamtest.NewCluster(t)
 				f.Until("$JS.API.STREAM.CREATE.S", `{"name":"S","subjects":["s"],"num_replicas":3}`, `"did_create":true`)
 				f.Expect("s", "message", `"seq":1`)
 				time.Sleep(time.Second)
@@ -183,11 +183,22 @@ func TestCommandsFreeTheSpace(t *testing.T) {
 				time.Sleep(5 * time.Second)
 				f.Expect("$JS.API.STREAM.NAMES", "", `"total":0`)
 				for self, w := range f.All() {
-					if dirs, err := w.Fs.List("js/messages"); len(dirs) > 0 {
+					if dirs, err := w.FS.List("js/messages"); len(dirs) > 0 {
 						t.Errorf("server %d has the folders %v: %v", self, dirs, err)
 					}
 				}
 			})
 		})
+	}
+}
+
+// checkServesOriginal expects S to be the original, and to work like any other stream.
+func checkServesOriginal(f *streamtest.Cluster) {
+	f.T.Helper()
+	time.Sleep(2 * time.Second)
+	f.Until("$JS.API.STREAM.UPDATE.S", `{"name":"S","subjects":["s"],"num_replicas":3}`, `"num_replicas":3`)
+	f.AwaitReplicas("S", 2, "S1", "S2", "S3")
+	if list, _ := f.Messages(); !slices.Equal(list, []string{"both", "only the original"}) {
+		f.T.Errorf("the stream has %q", list)
 	}
 }

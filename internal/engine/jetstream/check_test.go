@@ -19,11 +19,11 @@ func TestCheck(t *testing.T) {
 		fs := disk.NewMem()
 		w := streamtest.Start(t, fs, func(o *jetstream.Options) { o.Keys = keys })
 		for _, name := range []string{"ONE", "TWO"} {
-			w.Api("STREAM.CREATE."+name, fmt.Sprintf(`{"name":%q,"subjects":["%s"]}`, name, name), nil)
+			w.API("STREAM.CREATE."+name, fmt.Sprintf(`{"name":%q,"subjects":["%s"]}`, name, name), nil)
 			for range 500 {
 				w.Publish(name, "A: b", strings.Repeat("x", 1000))
 			}
-			w.Api("STREAM.MSG.DELETE."+name, `{"seq":7}`, nil)
+			w.API("STREAM.MSG.DELETE."+name, `{"seq":7}`, nil)
 		}
 		w.Stop()
 		check := func() *jetstream.Checked {
@@ -63,12 +63,12 @@ func TestRepair(t *testing.T) {
 			return streamtest.Start(t, fs, func(o *jetstream.Options) { o.Keys = keys })
 		}
 		w := run()
-		w.Api("STREAM.CREATE.ONE", `{"name":"ONE","subjects":["ONE"],"retention":"workqueue"}`, nil)
-		w.Api("CONSUMER.DURABLE.CREATE.ONE.c", `{"stream_name":"ONE","config":{"durable_name":"c","ack_policy":"explicit"}}`, nil)
+		w.API("STREAM.CREATE.ONE", `{"name":"ONE","subjects":["ONE"],"retention":"workqueue"}`, nil)
+		w.API("CONSUMER.DURABLE.CREATE.ONE.c", `{"stream_name":"ONE","config":{"durable_name":"c","ack_policy":"explicit"}}`, nil)
 		for range 500 {
 			w.Publish("ONE", "A: b", strings.Repeat("x", 1000))
 		}
-		w.Api("STREAM.MSG.DELETE.ONE", `{"seq":7}`, nil) // causes a checkpoint
+		w.API("STREAM.MSG.DELETE.ONE", `{"seq":7}`, nil) // causes a checkpoint
 		w.Stop()
 		check := func(repair bool) jetstream.CheckedStream {
 			t.Helper()
@@ -95,11 +95,11 @@ func TestRepair(t *testing.T) {
 		}
 		w = run()
 		w.Publish("ONE", "", "new")
-		if s := w.Info("ONE").State; s.Msgs != 499 || s.LastSeq != 501 || s.NumDeleted != 2 {
+		if s := w.StreamInfo("ONE").State; s.Msgs != 499 || s.LastSeq != 501 || s.NumDeleted != 2 {
 			t.Errorf("after a start: %+v", s)
 		}
 		var c jsapi.ConsumerResponse
-		if w.Api("CONSUMER.INFO.ONE.c", "", &c); c.NumPending != 499 {
+		if w.API("CONSUMER.INFO.ONE.c", "", &c); c.NumPending != 499 {
 			t.Errorf("its consumer: %+v", c)
 		}
 		w.Stop()
@@ -124,7 +124,7 @@ func TestRepairJournal(t *testing.T) {
 func repairJournal(t *testing.T, size int, want string, count int) {
 	fs := disk.NewMem()
 	w := streamtest.Start(t, fs)
-	w.Api("STREAM.CREATE.ONE", `{"name":"ONE","subjects":["ONE"]}`, nil)
+	w.API("STREAM.CREATE.ONE", `{"name":"ONE","subjects":["ONE"]}`, nil)
 	for n := range 100 {
 		w.Publish("ONE", "", fmt.Sprintf("message %03d%s", n, strings.Repeat(" ", size)))
 	}
@@ -160,7 +160,7 @@ func repairJournal(t *testing.T, size int, want string, count int) {
 	w = streamtest.Start(t, fs)
 	defer w.Stop()
 	w.Publish("ONE", "", "new")
-	list := w.Holds("ONE", uint64(count+1))
+	list := w.AwaitMessages("ONE", uint64(count+1))
 	if !strings.Contains(list[49], "message 049") || !strings.Contains(list[count-1], fmt.Sprintf("%d ONE message 099", count)) || !strings.Contains(list[count], "new") {
 		t.Errorf("the stream has %.50q", list)
 	}

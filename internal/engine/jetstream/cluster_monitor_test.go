@@ -16,7 +16,7 @@ import (
 // can be restarted one after another.
 func TestHealthAfterARestart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := streamtest.Three(t)
+		f := streamtest.NewCluster(t)
 		f.Create(`{"name":"S","subjects":["s"],"num_replicas":3}`)
 		time.Sleep(time.Second)
 		for self, w := range f.All() {
@@ -24,13 +24,12 @@ func TestHealthAfterARestart(t *testing.T) {
 				t.Fatalf("server %d: %s", self, fault.Error)
 			}
 		}
-		away := consensus.Node(f.Cluster("S").Replicas[0].Name[1] - '0')
+		away := consensus.Node(f.ClusterInfo("S").Replicas[0].Name[1] - '0')
 		fs := f.Kill(away)
 		for n := range 1500 {
 			f.Request("s", fmt.Sprint("message ", n))
 		}
 		f.Mu.Lock()
-		f.Cut = map[[2]consensus.Node]bool{}
 		for other := range f.Servers { // it receives nothing
 			f.Cut[[2]consensus.Node{other, away}] = true
 		}

@@ -10,7 +10,6 @@ import (
 
 	"dunlin/internal/base/disk"
 	"dunlin/internal/engine/consensus"
-	"dunlin/internal/engine/journal"
 	"dunlin/internal/proto/jsapi"
 	"dunlin/internal/testkit/streamtest"
 )
@@ -21,11 +20,11 @@ func TestServersFindEachOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fs := disk.NewMem()
 		alone := streamtest.Start(t, fs)
-		alone.Api("STREAM.CREATE.OLD", `{"name":"OLD","subjects":["old"]}`, nil)
+		alone.API("STREAM.CREATE.OLD", `{"name":"OLD","subjects":["old"]}`, nil)
 		alone.Call("old", "before")
 		alone.Stop()
 
-		f := &streamtest.Cluster{T: t, Servers: map[consensus.Node]*streamtest.Server{}, Finds: true}
+		f := &streamtest.Cluster{T: t, Discover: true}
 		f.Start(1, fs)
 		time.Sleep(time.Minute)
 		if f.All()[1].Engine.Self().Meta != 0 {
@@ -42,7 +41,7 @@ func TestServersFindEachOther(t *testing.T) {
 		}
 		f.Until("$JS.API.STREAM.NAMES", "", `"streams":["OLD","S"]`) // the others soon know about the old stream
 		f.Until("$JS.API.STREAM.INFO.OLD", "", `"messages":2`)
-		if text, err := disk.Read(f.All()[1].Fs, "js/catalog"); err != nil || !strings.HasPrefix(string(text), "dunlin catalog 2\n") {
+		if text, err := disk.Read(f.All()[1].FS, "js/catalog"); err != nil || !strings.HasPrefix(string(text), "dunlin catalog 2\n") {
 			t.Errorf("older versions would serve a replicated stream alone: %q %v", text, err)
 		}
 		if one, two := f.All()[1].Engine.Self().Meta, f.All()[2].Engine.Self().Meta; one == 0 || one != two {
@@ -56,7 +55,7 @@ func TestServersFindEachOther(t *testing.T) {
 // message exists at its sequence, whichever server is the leader, and a consumer continues where it was.
 func TestStreamOnThreeServers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := streamtest.NewFlock(t, journal.Options{})
+		f := streamtest.NewCluster(t)
 		expect := func(subject, body, want string) (answer string, by consensus.Node) {
 			t.Helper()
 			if answer, by = f.Request(subject, body); !strings.Contains(answer, want) {
@@ -91,14 +90,14 @@ func TestStreamOnThreeServers(t *testing.T) {
 			f.Start(leader, fs)
 		}
 		for range 3 {
-			list, leader := f.Read()
+			list, leader := f.Messages()
 			for seq, body := range acked {
 				if int(seq) > len(list) || list[seq-1] != body {
 					t.Fatalf("server %d has %d messages, and not %q at %d", leader, len(list), body, seq)
 				}
 			}
 			fs := f.Kill(leader)
-			f.Read()
+			f.Messages()
 			f.Start(leader, fs)
 		}
 		f.KillAll()
@@ -109,7 +108,7 @@ func TestStreamOnThreeServers(t *testing.T) {
 // election.
 func TestServersStopInTurn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := streamtest.NewFlock(t, journal.Options{})
+		f := streamtest.NewCluster(t)
 		if answer, _ := f.Request("$JS.API.STREAM.CREATE.S", `{"name":"S","num_replicas":3,"subjects":["s"]}`); !strings.Contains(answer, `"did_create":true`) {
 			t.Fatal(answer)
 		}
@@ -117,12 +116,12 @@ func TestServersStopInTurn(t *testing.T) {
 			_, leader := f.Request("s", "before")
 			w := f.All()[leader]
 			w.Stop()
-			f.Lose(leader)
+			f.Disconnect(leader)
 			asked := time.Now()
 			if _, by := f.Request("s", "after"); by == leader || time.Since(asked) > 500*time.Millisecond {
 				t.Errorf("server %d answers %s after server %d has stopped", by, time.Since(asked), leader)
 			}
-			f.Start(leader, w.Fs.Restart(1))
+			f.Start(leader, w.FS.Restart(1))
 		}
 		f.KillAll()
 	})
@@ -132,7 +131,7 @@ func TestServersStopInTurn(t *testing.T) {
 // continues from them after a restart.
 func TestFollowersGiveSpaceBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := streamtest.NewFlock(t, journal.Options{})
+		f := streamtest.NewCluster(t)
 		f.Request("$JS.API.STREAM.CREATE.S", `{"name":"S","num_replicas":3,"subjects":["s"],"max_msgs":10}`)
 		body := strings.Repeat("x", 50_000)
 		for range 300 {

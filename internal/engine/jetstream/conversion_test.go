@@ -25,7 +25,7 @@ type conversion struct {
 }
 
 func newConversion(t *testing.T, storage string) *conversion {
-	c := &conversion{Cluster: streamtest.NewFlock(t, streamtest.SmallJournal), storage: storage}
+	c := &conversion{Cluster: streamtest.NewCluster(t, streamtest.WithSmallJournal), storage: storage}
 	t.Cleanup(c.KillAll)
 	c.Until("$JS.API.STREAM.CREATE.S", c.config(1), `"did_create":true`)
 	time.Sleep(time.Second) // until the servers know that all of them have this version
@@ -65,7 +65,7 @@ func (c *conversion) check(replicas int) {
 		}
 		time.Sleep(500 * time.Millisecond)
 	}
-	if list, _ := c.Read(); len(list) != c.acked {
+	if list, _ := c.Messages(); len(list) != c.acked {
 		c.T.Fatalf("%d messages were acknowledged, and the stream has %q", c.acked, list)
 	}
 	c.publish()
@@ -86,7 +86,7 @@ func TestConversionWaitsForSpace(t *testing.T) {
 				c := newConversion(t, "file")
 				c.Expect("$JS.API.CONSUMER.DURABLE.CREATE.S.c", `{"stream_name":"S","config":{"durable_name":"c","ack_policy":"explicit"}}`, `"name":"c"`)
 				home := c.home
-				c.All()[home].Fs.Script(fillMessages)
+				c.All()[home].FS.Script(fillMessages)
 				if replicas == 1 {
 					c.move()
 				} else {
@@ -100,7 +100,7 @@ func TestConversionWaitsForSpace(t *testing.T) {
 						t.Fatalf("attempt %d: server %d has the stream", n, c.home)
 					}
 				}
-				c.All()[home].Fs.Script(nil)
+				c.All()[home].FS.Script(nil)
 				if c.check(replicas); replicas == 1 && c.home == home {
 					t.Error("the stream has not moved")
 				}
@@ -114,13 +114,13 @@ func TestConversionOfAClosedStream(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newConversion(t, "file")
 		w, limits := c.All()[c.home], streamtest.Unlimited
-		w.Fs.Script(fillMessages)
+		w.FS.Script(fillMessages)
 		if err := w.Engine.Enable(w.Account, nil); err != nil {
 			t.Fatal(err)
 		}
-		w.Fs.Script(nil)
-		if decider := c.Decider(); decider.Servers[c.home] != nil { // the meta leader needs the account for the call
-			decider.System("META.LEADER.STEPDOWN", "")
+		w.FS.Script(nil)
+		if decider := c.MetaLeader(); decider.Servers[c.home] != nil { // the meta leader needs the account for the call
+			decider.SystemRequest("META.LEADER.STEPDOWN", "")
 			time.Sleep(time.Second)
 		}
 		c.move()
@@ -186,7 +186,7 @@ func (d diskFault) run(t *testing.T, at int64) (reached bool) {
 	}
 	home := c.home
 	var count atomic.Int64
-	c.All()[home].Fs.Script(func(op disk.Op, name string) error {
+	c.All()[home].FS.Script(func(op disk.Op, name string) error {
 		if !d.affects(op, name) {
 			return nil
 		}
@@ -205,7 +205,7 @@ func (d diskFault) run(t *testing.T, at int64) (reached bool) {
 		c.scale(d.to)
 	}
 	time.Sleep(time.Second)
-	c.All()[home].Fs.Script(nil)
+	c.All()[home].FS.Script(nil)
 	if d.restart {
 		c.Start(home, c.Kill(home))
 	}

@@ -19,8 +19,8 @@ func TestEncryptedStreams(t *testing.T) {
 	for i, keys := range []vault.Keys{{}, {Now: "one"}, {Now: "two", Previous: "one"}, {Now: "two"}} {
 		w := streamtest.Start(t, fs, func(o *jetstream.Options) { o.Keys = keys })
 		if i == 0 {
-			w.Api("STREAM.CREATE.S", `{"name":"S","subjects":["s.>"]}`, nil)
-			w.Api("CONSUMER.CREATE.S.c", `{"stream_name":"S","config":{"durable_name":"c","ack_policy":"explicit"}}`, nil)
+			w.API("STREAM.CREATE.S", `{"name":"S","subjects":["s.>"]}`, nil)
+			w.API("CONSUMER.CREATE.S.c", `{"stream_name":"S","config":{"durable_name":"c","ack_policy":"explicit"}}`, nil)
 		}
 		for range 300 { // several segments
 			if answer := w.Publish("s."+strings.ReplaceAll(secret, " ", "-"), "Name: "+secret, strings.Repeat(secret, 20)); strings.Contains(answer, "error") {

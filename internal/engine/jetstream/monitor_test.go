@@ -17,7 +17,7 @@ func TestJszOfSomeStreams(t *testing.T) {
 		defer w.Stop()
 		for i := range 5 {
 			name := fmt.Sprint("S", i)
-			w.Api("STREAM.CREATE."+name, fmt.Sprintf(`{"name":%q,"subjects":[%q]}`, name, name), nil)
+			w.API("STREAM.CREATE."+name, fmt.Sprintf(`{"name":%q,"subjects":[%q]}`, name, name), nil)
 		}
 		for most, want := range map[int]int{0: 5, 2: 2, 9: 5} {
 			var j sysapi.Jsz

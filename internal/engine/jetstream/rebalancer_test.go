@@ -15,7 +15,7 @@ import (
 // TestLeadersComeBack: a restarted server leads its share of the streams again within a minute.
 func TestLeadersComeBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := streamtest.Three(t)
+		f := streamtest.NewCluster(t)
 		const streams = 30
 		for i := range streams {
 			f.Create(fmt.Sprintf(`{"name":"S%d","subjects":["s%d"],"num_replicas":3}`, i, i))
@@ -23,7 +23,7 @@ func TestLeadersComeBack(t *testing.T) {
 		leaders := func() map[string]int {
 			n := map[string]int{}
 			for i := range streams {
-				n[f.Cluster(fmt.Sprint("S", i)).Leader]++
+				n[f.ClusterInfo(fmt.Sprint("S", i)).Leader]++
 			}
 			return n
 		}
@@ -37,7 +37,7 @@ func TestLeadersComeBack(t *testing.T) {
 		const messages = 10 // for each stream, while leaders move
 		for i := range streams * messages {
 			header := fmt.Sprintf("NATS/1.0\r\nNats-Msg-Id: %d\r\n\r\n", i)
-			if answer, _ := f.RequestWith([]byte(header), fmt.Sprint("s", i%streams), "x"); !strings.Contains(answer, `"seq":`) {
+			if answer, _ := f.RequestWithHeader([]byte(header), fmt.Sprint("s", i%streams), "x"); !strings.Contains(answer, `"seq":`) {
 				t.Errorf("message %d: %s", i, answer)
 			}
 			time.Sleep(time.Minute / streams / messages)
@@ -50,7 +50,7 @@ func TestLeadersComeBack(t *testing.T) {
 		}
 		for i := range streams {
 			var info jsapi.StreamInfoResponse
-			if f.Api(fmt.Sprint("STREAM.INFO.S", i), "", &info); info.State.Msgs != messages {
+			if f.API(fmt.Sprint("STREAM.INFO.S", i), "", &info); info.State.Msgs != messages {
 				t.Errorf("S%d has %d messages, and %d were acknowledged", i, info.State.Msgs, messages)
 			}
 		}

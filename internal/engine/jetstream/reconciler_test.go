@@ -12,7 +12,6 @@ import (
 
 	"dunlin/internal/base/disk"
 	"dunlin/internal/engine/consensus"
-	"dunlin/internal/engine/journal"
 	"dunlin/internal/testkit/streamtest"
 )
 
@@ -20,7 +19,7 @@ import (
 // still there.
 func TestStreamMovesBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := &streamtest.Cluster{T: t, Servers: map[consensus.Node]*streamtest.Server{}, Finds: true}
+		f := &streamtest.Cluster{T: t, Discover: true}
 		f.Start(1, disk.NewMem())
 		f.Start(2, disk.NewMem())
 		f.Until("$JS.API.STREAM.CREATE.S", `{"name":"S","subjects":["s"]}`, `"did_create":true`)
@@ -31,10 +30,10 @@ func TestStreamMovesBack(t *testing.T) {
 			}
 		}
 		time.Sleep(10 * time.Second)
-		if list, by := f.Read(); len(list) != 1 || by != first {
+		if list, by := f.Messages(); len(list) != 1 || by != first {
 			t.Errorf("server %d has %q; server %d had the message", by, list, first)
 		}
-		f.Becomes("S", 1, fmt.Sprint("S", first))
+		f.AwaitReplicas("S", 1, fmt.Sprint("S", first))
 		f.KillAll()
 	})
 }
@@ -67,7 +66,7 @@ func TestStreamChangesWhileItOpens(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var late atomic.Bool
 		var opens, made atomic.Int64
-		f := &streamtest.Cluster{T: t, Servers: map[consensus.Node]*streamtest.Server{}, Disk: func(fs disk.FS) disk.FS { return lateDisk{fs, &late, &opens, &made} }}
+		f := &streamtest.Cluster{T: t, WrapDisk: func(fs disk.FS) disk.FS { return lateDisk{fs, &late, &opens, &made} }}
 		for self := range consensus.Node(3) {
 			f.Start(self+1, disk.NewMem())
 		}
@@ -105,7 +104,7 @@ func TestDeletedStreamStaysAway(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var late atomic.Bool
 		var opens, made atomic.Int64
-		f := &streamtest.Cluster{T: t, Servers: map[consensus.Node]*streamtest.Server{}, Disk: func(fs disk.FS) disk.FS { return lateDisk{fs, &late, &opens, &made} }}
+		f := &streamtest.Cluster{T: t, WrapDisk: func(fs disk.FS) disk.FS { return lateDisk{fs, &late, &opens, &made} }}
 		for self := range consensus.Node(3) {
 			f.Start(self+1, disk.NewMem())
 		}
@@ -137,9 +136,9 @@ func TestDeletedStreamStaysAway(t *testing.T) {
 // stream after a restart.
 func TestStreamCannotBeOpened(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := streamtest.NewFlock(t, journal.Options{})
+		f := streamtest.NewCluster(t)
 		w := f.All()[3]
-		w.Fs.Script(func(_ disk.Op, name string) error {
+		w.FS.Script(func(_ disk.Op, name string) error {
 			if strings.Contains(name, "messages/") {
 				return errors.New("input/output error")
 			}
@@ -151,7 +150,7 @@ func TestStreamCannotBeOpened(t *testing.T) {
 		if fault := w.Engine.Health("A", "S", ""); fault == nil || !strings.Contains(fault.Error, "input/output error") {
 			t.Errorf("%+v", fault)
 		}
-		w.Fs.Script(nil)
+		w.FS.Script(nil)
 		f.Start(3, f.Kill(3))
 		time.Sleep(10 * time.Second)
 		if fault := f.All()[3].Engine.Health("A", "S", ""); fault != nil {
@@ -165,7 +164,7 @@ func TestStreamCannotBeOpened(t *testing.T) {
 // move is complete.
 func TestStreamMovesFarAway(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := &streamtest.Cluster{T: t, Servers: map[consensus.Node]*streamtest.Server{}, Finds: true, Named: 3, Far: 100 * time.Millisecond,
+		f := &streamtest.Cluster{T: t, Discover: true, Configured: 3, GatewayDelay: 100 * time.Millisecond,
 			Clusters: map[consensus.Node]string{1: "A", 2: "A", 3: "A", 4: "B", 5: "B", 6: "B"}}
 		for self := range consensus.Node(6) {
 			f.Start(self+1, disk.NewMem())

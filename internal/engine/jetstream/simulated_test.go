@@ -42,7 +42,7 @@ func TestSimulated(t *testing.T) {
 				s.run()
 				passed += time.Since(began)
 				publishes += len(s.acked)
-				copies += s.Copies.Load()
+				copies += s.Snapshots.Load()
 			})
 		})
 		if !ok {
@@ -62,7 +62,7 @@ type simulation struct {
 }
 
 func newSimulation(t *testing.T, seed uint64) *simulation {
-	f := &streamtest.Cluster{T: t, Servers: map[consensus.Node]*streamtest.Server{}, Random: rand.New(rand.NewPCG(seed, 24)), Cut: map[[2]consensus.Node]bool{}, Skew: map[consensus.Node]time.Duration{}}
+	f := &streamtest.Cluster{T: t, Random: rand.New(rand.NewPCG(seed, 24)), Skew: map[consensus.Node]time.Duration{}}
 	s := &simulation{Cluster: f, faults: rand.New(rand.NewPCG(seed, 25)), size: 2000, acked: map[uint64]string{}, worked: map[string]bool{}}
 	if seed%2 == 0 { // servers that were away need a copy of the stream
 		f.Journal, s.size = streamtest.SmallJournal, 50_000
@@ -125,7 +125,7 @@ func (s *simulation) disturb() {
 	case 4:
 		s.order("STREAM.LEADER.STEPDOWN.S", "")
 	default:
-		s.Harm(s.faults)
+		s.InjectFault(s.faults)
 	}
 }
 
@@ -141,7 +141,7 @@ func (s *simulation) publish() {
 	body := fmt.Sprint("message ", len(s.acked), " ", strings.Repeat("x", s.faults.IntN(s.size)))
 	header := fmt.Appendf(nil, "NATS/1.0\r\nNats-Msg-Id: %d\r\n\r\n", len(s.acked))
 	var ack jsapi.PubAck
-	answer, _ := s.RequestWith(header, "s", body)
+	answer, _ := s.RequestWithHeader(header, "s", body)
 	if err := json.Unmarshal([]byte(answer), &ack); err != nil || ack.Seq == 0 {
 		s.T.Fatalf("message %d: %s %v", len(s.acked), answer, err)
 	}
@@ -194,7 +194,7 @@ func (s *simulation) compare() {
 		want = append(want, s.acked[seq+1])
 	}
 	for range 3 {
-		list, leader := s.Read()
+		list, leader := s.Messages()
 		if !slices.Equal(list, want) {
 			s.T.Errorf("server %d has %d messages, and not the %d that were acknowledged, in their order", leader, len(list), len(want))
 		}

@@ -33,7 +33,7 @@ func TestCreateAfterAFailure(t *testing.T) {
 		}
 	}
 	fs.Script(nil)
-	w.Api("STREAM.CREATE.S", `{"name":"S","subjects":["s"]}`, nil)
+	w.API("STREAM.CREATE.S", `{"name":"S","subjects":["s"]}`, nil)
 	if answer := w.Call("s", "x"); strings.Contains(answer, "error") {
 		t.Fatal(answer)
 	}
@@ -42,7 +42,7 @@ func TestCreateAfterAFailure(t *testing.T) {
 		fs = fs.Restart(1)
 		w = streamtest.Start(t, fs)
 		var info jsapi.StreamInfoResponse
-		w.Api("STREAM.INFO.S", "", &info)
+		w.API("STREAM.INFO.S", "", &info)
 		if info.State.Msgs != 1 {
 			t.Fatalf("%d messages after a restart", info.State.Msgs)
 		}
@@ -55,8 +55,8 @@ func TestCreateAfterAFailure(t *testing.T) {
 func TestAStoppedStreamHoldsNoSpace(t *testing.T) {
 	fs := disk.NewMem()
 	w := streamtest.Start(t, fs)
-	w.Api("STREAM.CREATE.S", `{"name":"S","subjects":["s"]}`, nil)
-	w.Api("STREAM.CREATE.T", `{"name":"T","subjects":["t"],"max_msgs":100}`, nil)
+	w.API("STREAM.CREATE.S", `{"name":"S","subjects":["s"]}`, nil)
+	w.API("STREAM.CREATE.T", `{"name":"T","subjects":["t"],"max_msgs":100}`, nil)
 	body, big, acked := strings.Repeat("x", 10_000), strings.Repeat("x", 1<<20), 0
 	for ; acked < 50; acked++ {
 		if answer := w.Call("s", body); strings.Contains(answer, "error") {
@@ -93,7 +93,7 @@ func TestAStoppedStreamHoldsNoSpace(t *testing.T) {
 		fs = fs.Restart(1)
 		w = streamtest.Start(t, fs)
 		var info jsapi.StreamInfoResponse
-		w.Api("STREAM.INFO.S", "", &info)
+		w.API("STREAM.INFO.S", "", &info)
 		if info.State.Msgs < uint64(acked) || info.State.Msgs != info.State.LastSeq {
 			t.Fatalf("%d messages up to %d, and at least %d were acknowledged", info.State.Msgs, info.State.LastSeq, acked)
 		}
@@ -112,7 +112,7 @@ func TestACrashDuringAnUpdate(t *testing.T) {
 	for change, done := 1, false; !done; change++ {
 		fs := disk.NewMem()
 		w := streamtest.Start(t, fs)
-		w.Api("STREAM.CREATE.S", `{"name":"S","subjects":["s"],"max_msgs":5}`, nil)
+		w.API("STREAM.CREATE.S", `{"name":"S","subjects":["s"],"max_msgs":5}`, nil)
 		fs.CrashAt(fs.Changes() + change)
 		answer := w.Ask("$JS.API.STREAM.UPDATE.S", `{"name":"S","subjects":["s"],"max_msgs":2}`)
 		select {
@@ -127,7 +127,7 @@ func TestACrashDuringAnUpdate(t *testing.T) {
 			w.Call("s", "x")
 		}
 		var info jsapi.StreamInfoResponse
-		w.Api("STREAM.INFO.S", "", &info)
+		w.API("STREAM.INFO.S", "", &info)
 		if want := uint64(info.Config.MaxMsgs); info.State.Msgs != want || done && want != 2 {
 			t.Errorf("a crash at change %d: %d messages, and %d are allowed", change, info.State.Msgs, want)
 		}
@@ -144,9 +144,9 @@ func TestAnAccountWithoutStreamsForATime(t *testing.T) {
 	if err := w.Engine.Enable(other, &limits); err != nil {
 		t.Fatal(err)
 	}
-	w.Api("STREAM.CREATE.S", `{"name":"S","subjects":["s"]}`, nil)
-	b := streamtest.Server{T: t, Fs: fs, Engine: w.Engine, Account: other, Client: local.New(other, w.Tasks, "", 2)}
-	b.Api("STREAM.CREATE.T", `{"name":"T","subjects":["t"],"max_msgs":10}`, nil)
+	w.API("STREAM.CREATE.S", `{"name":"S","subjects":["s"]}`, nil)
+	b := streamtest.Server{T: t, FS: fs, Engine: w.Engine, Account: other, Client: local.New(other, w.Tasks, "", 2)}
+	b.API("STREAM.CREATE.T", `{"name":"T","subjects":["t"],"max_msgs":10}`, nil)
 	acked, body := 0, strings.Repeat("x", 10_000)
 	for round := range 6 {
 		for range 30 {
@@ -169,7 +169,7 @@ func TestAnAccountWithoutStreamsForATime(t *testing.T) {
 			t.Fatal(err)
 		}
 		var info jsapi.StreamInfoResponse
-		w.Api("STREAM.INFO.S", "", &info)
+		w.API("STREAM.INFO.S", "", &info)
 		if int(info.State.Msgs) != acked {
 			t.Fatalf("%d messages, and %d were acknowledged", info.State.Msgs, acked)
 		}
@@ -184,12 +184,12 @@ func TestADamagedStateIsNotTakenForACrash(t *testing.T) {
 	for _, removed := range []bool{false, true} {
 		fs := disk.NewMem()
 		w := streamtest.Start(t, fs)
-		w.Api("STREAM.CREATE.S", `{"name":"S","subjects":["s"]}`, nil)
+		w.API("STREAM.CREATE.S", `{"name":"S","subjects":["s"]}`, nil)
 		dirs, err := fs.List("js/messages")
 		if err != nil || len(dirs) != 1 {
 			t.Fatal(dirs, err)
 		}
-		w.Api("STREAM.CREATE.T", `{"name":"T","subjects":["t"],"max_msgs":10}`, nil)
+		w.API("STREAM.CREATE.T", `{"name":"T","subjects":["t"],"max_msgs":10}`, nil)
 		body, limits := strings.Repeat("x", 10_000), streamtest.Unlimited
 		publish := func(subject string, n int) {
 			for range n {
@@ -248,8 +248,8 @@ func TestNoSpaceForTheTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fs := disk.NewMem()
 		w := streamtest.Start(t, fs, func(o *jetstream.Options) { o.Journal.Reserve = 64 << 10 })
-		w.Api("STREAM.CREATE.S", `{"name":"S","subjects":["s"],"max_age":3600000000000}`, nil)
-		w.Api("CONSUMER.CREATE.S.c", `{"stream_name":"S","config":{"durable_name":"c","ack_policy":"explicit"}}`, nil)
+		w.API("STREAM.CREATE.S", `{"name":"S","subjects":["s"],"max_age":3600000000000}`, nil)
+		w.API("CONSUMER.CREATE.S.c", `{"stream_name":"S","config":{"durable_name":"c","ack_policy":"explicit"}}`, nil)
 		w.Call("s", "x")
 		fs.SetSpace(1 << 30)
 		free, _ := fs.Free("")
@@ -260,7 +260,7 @@ func TestNoSpaceForTheTime(t *testing.T) {
 		fs.SetSpace(-1)
 		time.Sleep(time.Minute)
 		var info jsapi.StreamInfoResponse
-		if w.Api("STREAM.INFO.S", "", &info); info.State.Msgs > 0 {
+		if w.API("STREAM.INFO.S", "", &info); info.State.Msgs > 0 {
 			t.Error("the message has not expired")
 		}
 		w.Stop()
@@ -271,17 +271,17 @@ func TestNoSpaceForTheTime(t *testing.T) {
 func TestPendingAfterARest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := streamtest.Start(t, disk.NewMem())
-		w.Api("STREAM.CREATE.S", `{"name":"S","subjects":["s"]}`, nil)
+		w.API("STREAM.CREATE.S", `{"name":"S","subjects":["s"]}`, nil)
 		for range 10 {
 			w.Call("s", "x")
 		}
-		w.Api("CONSUMER.CREATE.S.c", `{"stream_name":"S","config":{"durable_name":"c","ack_policy":"explicit"}}`, nil)
+		w.API("CONSUMER.CREATE.S.c", `{"stream_name":"S","config":{"durable_name":"c","ack_policy":"explicit"}}`, nil)
 		for seq := 2; seq < 10; seq += 2 {
 			for i := range 2 {
-				w.Api("STREAM.MSG.DELETE.S", fmt.Sprintf(`{"seq":%d,"no_erase":true}`, seq+i), nil)
+				w.API("STREAM.MSG.DELETE.S", fmt.Sprintf(`{"seq":%d,"no_erase":true}`, seq+i), nil)
 			}
 			var info jsapi.ConsumerResponse
-			if w.Api("CONSUMER.INFO.S.c", "", &info); info.NumPending != uint64(10-seq) {
+			if w.API("CONSUMER.INFO.S.c", "", &info); info.NumPending != uint64(10-seq) {
 				t.Errorf("%d messages are pending, and %d are there", info.NumPending, 10-seq)
 			}
 			time.Sleep(5 * time.Minute)
@@ -295,7 +295,7 @@ func TestMessagesExpireTogether(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fs := disk.NewMem()
 		w := streamtest.Start(t, fs)
-		w.Api("STREAM.CREATE.S", `{"name":"S","subjects":["s"],"max_age":20000000000}`, nil)
+		w.API("STREAM.CREATE.S", `{"name":"S","subjects":["s"],"max_age":20000000000}`, nil)
 		for range 1000 {
 			w.Call("s", "x")
 			time.Sleep(10 * time.Millisecond)
@@ -307,7 +307,7 @@ func TestMessagesExpireTogether(t *testing.T) {
 			t.Errorf("the disk was changed %d times", n)
 		}
 		var info jsapi.StreamInfoResponse
-		if w.Api("STREAM.INFO.S", "", &info); info.State.Msgs > 0 {
+		if w.API("STREAM.INFO.S", "", &info); info.State.Msgs > 0 {
 			t.Errorf("%d messages are left", info.State.Msgs)
 		}
 		w.Stop()
@@ -319,8 +319,8 @@ func TestMessagesExpireTogether(t *testing.T) {
 func TestReadingWithoutAJournal(t *testing.T) {
 	fs := disk.NewMem()
 	w := streamtest.Start(t, fs)
-	w.Api("STREAM.CREATE.S", `{"name":"S","subjects":["s"],"max_age":3600000000000}`, nil)
-	w.Api("CONSUMER.CREATE.S.c", `{"stream_name":"S","config":{"durable_name":"c","ack_policy":"explicit"}}`, nil)
+	w.API("STREAM.CREATE.S", `{"name":"S","subjects":["s"],"max_age":3600000000000}`, nil)
+	w.API("CONSUMER.CREATE.S.c", `{"stream_name":"S","config":{"durable_name":"c","ack_policy":"explicit"}}`, nil)
 	for range 3 {
 		if answer := w.Call("s", "x"); strings.Contains(answer, "error") {
 			t.Fatal(answer)
@@ -339,16 +339,16 @@ func TestReadingWithoutAJournal(t *testing.T) {
 			}
 		}
 		var m jsapi.MsgGetResponse
-		if w.Api("STREAM.MSG.GET.S", `{"seq":3}`, &m); string(m.Message.Data) != "x" {
+		if w.API("STREAM.MSG.GET.S", `{"seq":3}`, &m); string(m.Message.Data) != "x" {
 			t.Errorf("the message is %+v", m.Message)
 		}
-		w.Take(1)
+		w.Pull(1)
 	}
 	w.Stop()
 	w = streamtest.Start(t, fs.Restart(1))
 	defer w.Stop()
 	var info jsapi.StreamInfoResponse
-	if w.Api("STREAM.INFO.S", "", &info); info.State.Msgs < 3 {
+	if w.API("STREAM.INFO.S", "", &info); info.State.Msgs < 3 {
 		t.Errorf("%d messages after a restart", info.State.Msgs)
 	}
 	if answer := w.Call("s", "x"); strings.Contains(answer, "error") {
@@ -368,9 +368,9 @@ func TestStreamsOfAnAccountThatIsNotThere(t *testing.T) {
 			if err := w.Engine.Enable(other, &limits); err != nil {
 				t.Fatal(err)
 			}
-			b := streamtest.Server{T: t, Fs: fs, Engine: w.Engine, Account: other, Client: local.New(other, w.Tasks, "", 2)}
+			b := streamtest.Server{T: t, FS: fs, Engine: w.Engine, Account: other, Client: local.New(other, w.Tasks, "", 2)}
 			if round == 0 {
-				b.Api("STREAM.CREATE.T", `{"name":"T","subjects":["t"]}`, nil)
+				b.API("STREAM.CREATE.T", `{"name":"T","subjects":["t"]}`, nil)
 				dirs, err := fs.List("js/messages")
 				if err != nil || len(dirs) != 1 {
 					t.Fatal(dirs, err)

@@ -18,7 +18,7 @@ import (
 func TestSlowServersBeginAGroup(t *testing.T) {
 	const frameFound = 3
 	synctest.Test(t, func(t *testing.T) {
-		f := &streamtest.Cluster{T: t, Servers: map[consensus.Node]*streamtest.Server{}, Finds: true}
+		f := &streamtest.Cluster{T: t, Discover: true}
 		t.Cleanup(f.KillAll)
 		f.Drop = func(to consensus.Node, frame []byte) bool {
 			w, frame := f.Servers[to], bytes.Clone(frame)

@@ -9,7 +9,6 @@ import (
 
 	"dunlin/internal/base/disk"
 	"dunlin/internal/engine/consensus"
-	"dunlin/internal/engine/journal"
 	"dunlin/internal/testkit/streamtest"
 )
 
@@ -17,7 +16,7 @@ import (
 // deleted in the meantime, or restore a stream's former limits.
 func TestOldDecisions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := streamtest.NewFlock(t, journal.Options{})
+		f := streamtest.NewCluster(t)
 		want := func(subject, body, part string) {
 			t.Helper()
 			if answer, _ := f.Request(subject, body); !strings.Contains(answer, part) {

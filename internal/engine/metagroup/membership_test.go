@@ -10,7 +10,6 @@ import (
 
 	"dunlin/internal/base/disk"
 	"dunlin/internal/engine/consensus"
-	"dunlin/internal/engine/journal"
 	"dunlin/internal/testkit/streamtest"
 )
 
@@ -18,7 +17,7 @@ import (
 // them are there, and any server may be lost.
 func TestReplicasChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := &streamtest.Cluster{T: t, Servers: map[consensus.Node]*streamtest.Server{}, Finds: true}
+		f := &streamtest.Cluster{T: t, Discover: true}
 		for self := range consensus.Node(3) {
 			f.Start(self+1, disk.NewMem())
 		}
@@ -41,7 +40,7 @@ func TestReplicasChange(t *testing.T) {
 		}
 		for range 3 {
 			publish()
-			list, leader := f.Read()
+			list, leader := f.Messages()
 			if len(list) != sent {
 				t.Fatalf("server %d has %d messages of %d", leader, len(list), sent)
 			}
@@ -58,7 +57,7 @@ func TestReplicasChange(t *testing.T) {
 // everything, it still becomes a voter, so that the first server may be lost.
 func TestReplicaLearnsLater(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := streamtest.NewFlock(t, journal.Options{})
+		f := streamtest.NewCluster(t)
 		f.Until("$JS.API.STREAM.CREATE.S", `{"name":"S","subjects":["s"]}`, `"did_create":true`)
 		_, first := f.Expect("s", "before", `"seq":1}`)
 		late := first%3 + 1
@@ -80,7 +79,7 @@ func TestReplicaLearnsLater(t *testing.T) {
 // TestServerComesLate: a server joins when the journals no longer contain how the list of streams was created.
 func TestServerComesLate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := &streamtest.Cluster{T: t, Servers: map[consensus.Node]*streamtest.Server{}, Finds: true}
+		f := &streamtest.Cluster{T: t, Discover: true}
 		for self := range consensus.Node(3) {
 			f.Start(self+1, disk.NewMem())
 		}
@@ -106,17 +105,17 @@ func TestServerComesLate(t *testing.T) {
 // when the server returns.
 func TestReplicaLeavesAServerThatIsDown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := &streamtest.Cluster{T: t, Servers: map[consensus.Node]*streamtest.Server{}, Finds: true, Named: 4}
+		f := &streamtest.Cluster{T: t, Discover: true, Configured: 4}
 		for self := range consensus.Node(4) {
 			f.Start(self+1, disk.NewMem())
 		}
 		f.Until("$JS.API.STREAM.CREATE.S", `{"name":"S","subjects":["s"],"num_replicas":3}`, `"did_create":true`)
 		f.Until("s", "message", `"seq":1`)
 		time.Sleep(time.Second)
-		c := f.Cluster("S")
+		c := f.ClusterInfo("S")
 		away := consensus.Node(c.Replicas[0].Name[1] - '0')
 		fs := f.Kill(away)
-		f.Refuses("STREAM.PEER.REMOVE.S", fmt.Sprintf(`{"peer":"S%d"}`, away), `"success":true`)
+		f.ExpectError("STREAM.PEER.REMOVE.S", fmt.Sprintf(`{"peer":"S%d"}`, away), `"success":true`)
 		time.Sleep(10 * time.Second)
 		f.Until("$JS.API.STREAM.DELETE.S", "", `"success":true`)
 		f.Until("$JS.API.STREAM.CREATE.T", `{"name":"T","subjects":["t"],"num_replicas":3,"max_msgs":1}`, `"did_create":true`)
@@ -143,7 +142,7 @@ func TestReplicaLeavesAServerThatIsDown(t *testing.T) {
 // TestAlternates: a stream's info lists its mirrors, and a consumer's info lists only as many replicas as it requests.
 func TestAlternates(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := streamtest.NewFlock(t, journal.Options{})
+		f := streamtest.NewCluster(t)
 		f.Until("$JS.API.STREAM.CREATE.S", `{"name":"S","subjects":["s"],"num_replicas":3}`, `"did_create":true`)
 		f.Until("$JS.API.STREAM.INFO.S", "", `"cluster":{`)
 		if answer, _ := f.Request("$JS.API.STREAM.INFO.S", ""); strings.Contains(answer, "alternates") {
@@ -163,7 +162,7 @@ func TestAlternates(t *testing.T) {
 // one, whose replicas move to the new one.
 func TestServerLosesItsDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := &streamtest.Cluster{T: t, Servers: map[consensus.Node]*streamtest.Server{}, Finds: true}
+		f := &streamtest.Cluster{T: t, Discover: true}
 		for self := range consensus.Node(3) {
 			f.Start(self+1, disk.NewMem())
 		}
@@ -174,14 +173,14 @@ func TestServerLosesItsDisk(t *testing.T) {
 			f.Kill(self)
 			f.Start(self+10, disk.NewMem())
 			time.Sleep(5 * time.Second)
-			if answer := f.Decider().System("SERVER.REMOVE", `{"peer":"S3"}`); !strings.Contains(answer, `"success":true`) {
+			if answer := f.MetaLeader().SystemRequest("SERVER.REMOVE", `{"peer":"S3"}`); !strings.Contains(answer, `"success":true`) {
 				t.Fatal(answer)
 			}
 			time.Sleep(5 * time.Second)
 			if n := f.All()[self+10].Engine.Self().Streams; n != 1 {
 				t.Errorf("server %d has %d streams", self+10, n)
 			}
-			f.Becomes("S", 1, "S1", "S2", "S3")
+			f.AwaitReplicas("S", 1, "S1", "S2", "S3")
 		}
 		f.KillAll()
 	})
@@ -191,7 +190,7 @@ func TestServerLosesItsDisk(t *testing.T) {
 // over its replicas. The next server to join gets them.
 func TestServerIsRemovedBeforeItIsReplaced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := &streamtest.Cluster{T: t, Servers: map[consensus.Node]*streamtest.Server{}, Finds: true}
+		f := &streamtest.Cluster{T: t, Discover: true}
 		for self := range consensus.Node(3) {
 			f.Start(self+1, disk.NewMem())
 		}
@@ -200,13 +199,13 @@ func TestServerIsRemovedBeforeItIsReplaced(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		f.Kill(3)
 		time.Sleep(5 * time.Second)
-		if answer := f.Decider().System("SERVER.REMOVE", `{"peer":"S3"}`); !strings.Contains(answer, `"success":true`) {
+		if answer := f.MetaLeader().SystemRequest("SERVER.REMOVE", `{"peer":"S3"}`); !strings.Contains(answer, `"success":true`) {
 			t.Fatal(answer)
 		}
 		time.Sleep(time.Minute)
 		f.Start(4, disk.NewMem())
 		time.Sleep(10 * time.Second)
-		f.Becomes("S", 1, "S1", "S2", "S4")
+		f.AwaitReplicas("S", 1, "S1", "S2", "S4")
 		f.KillAll()
 	})
 }
@@ -215,7 +214,7 @@ func TestServerIsRemovedBeforeItIsReplaced(t *testing.T) {
 // healthy.
 func TestRemovedServerSaysSo(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := &streamtest.Cluster{T: t, Servers: map[consensus.Node]*streamtest.Server{}, Finds: true}
+		f := &streamtest.Cluster{T: t, Discover: true}
 		for self := range consensus.Node(4) {
 			f.Start(self+1, disk.NewMem())
 		}
@@ -223,7 +222,7 @@ func TestRemovedServerSaysSo(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		fs := f.Kill(4)
 		time.Sleep(5 * time.Second)
-		if answer := f.Decider().System("SERVER.REMOVE", `{"peer":"S4"}`); !strings.Contains(answer, `"success":true`) {
+		if answer := f.MetaLeader().SystemRequest("SERVER.REMOVE", `{"peer":"S4"}`); !strings.Contains(answer, `"success":true`) {
 			t.Fatal(answer)
 		}
 		f.Start(4, fs)
@@ -244,11 +243,11 @@ func TestTakenName(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fs := disk.NewMem()
 		alone := streamtest.Start(t, fs)
-		alone.Api("STREAM.CREATE.S", `{"name":"S","subjects":["old"]}`, nil)
+		alone.API("STREAM.CREATE.S", `{"name":"S","subjects":["old"]}`, nil)
 		alone.Call("old", "before")
 		alone.Stop()
 
-		f := &streamtest.Cluster{T: t, Servers: map[consensus.Node]*streamtest.Server{}, Finds: true}
+		f := &streamtest.Cluster{T: t, Discover: true}
 		f.Start(2, disk.NewMem())
 		f.Start(3, disk.NewMem())
 		f.Until("$JS.API.STREAM.CREATE.S", `{"name":"S","subjects":["s"],"num_replicas":2}`, `"did_create":true`)
@@ -273,7 +272,7 @@ func TestTakenName(t *testing.T) {
 // TestLeavingServer: a server in lame duck mode hands over its leaderships, and its replicas continue.
 func TestLeavingServer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := streamtest.NewFlock(t, journal.Options{})
+		f := streamtest.NewCluster(t)
 		f.Until("$JS.API.STREAM.CREATE.S", `{"name":"S","subjects":["s"],"num_replicas":3}`, `"did_create":true`)
 		_, leader := f.Request("s", "before")
 		f.All()[leader].Engine.HandOver()
@@ -293,7 +292,7 @@ func TestLeavingServer(t *testing.T) {
 // no more space in the journals than others.
 func TestReplicatedInMemory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := streamtest.NewFlock(t, journal.Options{})
+		f := streamtest.NewCluster(t)
 		f.Until("$JS.API.STREAM.CREATE.S", `{"name":"S","subjects":["s"],"num_replicas":3,"max_msgs":10,"storage":"memory"}`, `"did_create":true`)
 		for n := range 300 { // more than fits into the journals
 			f.Until("s", strings.Repeat("x", 50_000), fmt.Sprintf(`"seq":%d}`, n+1))
@@ -315,7 +314,7 @@ func TestReplicatedInMemory(t *testing.T) {
 // that server cannot write files.
 func TestStreamInMemoryGetsReplicas(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := streamtest.NewFlock(t, journal.Options{})
+		f := streamtest.NewCluster(t)
 		f.Until("$JS.API.STREAM.CREATE.S", `{"name":"S","subjects":["s"],"storage":"memory","allow_direct":true}`, `"did_create":true`)
 		f.Until("$JS.API.CONSUMER.DURABLE.CREATE.S.c", `{"stream_name":"S","config":{"durable_name":"c","ack_policy":"explicit"}}`, `"name":"c"`)
 		for n := range 50 {
@@ -324,7 +323,7 @@ func TestStreamInMemoryGetsReplicas(t *testing.T) {
 		time.Sleep(10 * time.Second) // until the servers know that all of them have this version
 		_, first := f.Expect("$JS.API.STREAM.MSG.DELETE.S", `{"seq":7}`, `"success":true`)
 		failed := 0
-		f.All()[first].Fs.Script(func(op disk.Op, name string) error {
+		f.All()[first].FS.Script(func(op disk.Op, name string) error {
 			if op == disk.OpCreate && strings.HasSuffix(name, "copy") {
 				failed++
 				return syscall.ENOSPC
@@ -340,7 +339,7 @@ func TestStreamInMemoryGetsReplicas(t *testing.T) {
 		if failed == 0 {
 			t.Error("the server has written files")
 		}
-		f.All()[first].Fs.Script(nil)
+		f.All()[first].FS.Script(nil)
 		time.Sleep(time.Minute)
 		f.Expect("s", "later", `"seq":52}`)
 		f.Kill(first)
@@ -356,7 +355,7 @@ func TestStreamInMemoryGetsReplicas(t *testing.T) {
 func TestOneGroupBegins(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const invitation = 4
-		f := &streamtest.Cluster{T: t, Servers: map[consensus.Node]*streamtest.Server{}, Finds: true, Named: 5}
+		f := &streamtest.Cluster{T: t, Discover: true, Configured: 5}
 		f.Drop = func(to consensus.Node, frame []byte) bool { return to == 3 && frame[0] == invitation }
 		for self := range consensus.Node(3) {
 			f.Start(self+1, disk.NewMem())
@@ -395,7 +394,7 @@ func TestOneGroupBegins(t *testing.T) {
 // cluster had most of the servers.
 func TestClusterIsLost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := &streamtest.Cluster{T: t, Servers: map[consensus.Node]*streamtest.Server{}, Finds: true, Named: 5, Clusters: map[consensus.Node]string{1: "east", 2: "east", 3: "east", 4: "north", 5: "west"}}
+		f := &streamtest.Cluster{T: t, Discover: true, Configured: 5, Clusters: map[consensus.Node]string{1: "east", 2: "east", 3: "east", 4: "north", 5: "west"}}
 		for self := range f.Clusters {
 			f.Start(self, disk.NewMem())
 		}
@@ -414,7 +413,7 @@ func TestClusterIsLost(t *testing.T) {
 // lost. When the first one returns, it gets its vote back.
 func TestServersAreLostInTurn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := &streamtest.Cluster{T: t, Servers: map[consensus.Node]*streamtest.Server{}, Finds: true, Named: 4}
+		f := &streamtest.Cluster{T: t, Discover: true, Configured: 4}
 		for self := range consensus.Node(4) {
 			f.Start(self+1, disk.NewMem())
 		}

@@ -2,15 +2,21 @@ package metagroup_test
 
 import (
 	"bytes"
+	"encoding/json"
 	"flag"
 	"fmt"
+	"maps"
 	"math/rand/v2"
+	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"dunlin/internal/engine/consensus"
+	"dunlin/internal/engine/local"
+	"dunlin/internal/proto/jsapi"
 	"dunlin/internal/testkit/short"
 	"dunlin/internal/testkit/streamtest"
 )
@@ -36,35 +42,35 @@ func meetUnderFaults(t *testing.T, r *rand.Rand) {
 	f := apart(t, 0, groups...)
 	f.Random = rand.New(rand.NewPCG(r.Uint64(), 1))
 	home := f.Island
-	var users []*streamtest.User
+	var users []*user
 	var busy sync.WaitGroup
 	for i, group := range groups {
-		u := &streamtest.User{F: f, R: rand.New(rand.NewPCG(r.Uint64(), uint64(i))), Home: group, Name: fmt.Sprint("G", i), Streams: map[string][]string{}, Done: make(chan struct{})}
+		u := &user{cluster: f, random: rand.New(rand.NewPCG(r.Uint64(), uint64(i))), home: group, name: fmt.Sprint("G", i), streams: map[string][]string{}, done: make(chan struct{})}
 		users = append(users, u)
 		name := fmt.Sprint("shared.", i)
-		u.Until("$JS.API.STREAM.CREATE.SHARED", fmt.Sprintf(`{"name":"SHARED","subjects":[%q],"num_replicas":%d}`, name, len(group)), `"did_create":true`)
+		u.until("$JS.API.STREAM.CREATE.SHARED", fmt.Sprintf(`{"name":"SHARED","subjects":[%q],"num_replicas":%d}`, name, len(group)), `"did_create":true`)
 		for n := range 3 + i {
-			u.Until(name, fmt.Sprint(name, " ", n), `"seq":`)
+			u.until(name, fmt.Sprint(name, " ", n), `"seq":`)
 		}
-		busy.Go(u.Work)
+		busy.Go(u.work)
 	}
 	time.Sleep(time.Duration(r.IntN(3000)) * time.Millisecond)
-	f.Meet()
+	f.JoinIslands()
 	for range 20 {
 		time.Sleep(time.Duration(r.IntN(1000)) * time.Millisecond)
-		f.Disturb(r, home)
+		disturbIslands(f, r, home)
 	}
 	f.Heal()
-	f.Meet()
+	f.JoinIslands()
 	time.Sleep(5 * time.Second)
 	for _, u := range users {
-		close(u.Done)
+		close(u.done)
 	}
 	busy.Wait()
-	f.BecomesOne()
+	f.AwaitMerge()
 	time.Sleep(10 * time.Second)
-	f.HadAll(len(users))
-	f.Has(users)
+	checkSharedStreams(f, len(users))
+	checkUserStreams(f, users)
 	f.KillAll()
 }
 
@@ -78,10 +84,10 @@ func TestLeadersDieWhileGroupsMeet(t *testing.T) {
 				f := apart(t, 0, groups...)
 				var leaders []consensus.Node
 				for i, group := range groups {
-					g := f.Only(group...)
+					g := f.Subset(group...)
 					g.Until(fmt.Sprint("$JS.API.STREAM.CREATE.S", i), fmt.Sprintf(`{"name":"S%d","subjects":["s%d"],"num_replicas":3}`, i, i), `"did_create":true`)
 					g.Until(fmt.Sprint("s", i), "before", `"seq":1`)
-					for self := range g.Decider().Servers {
+					for self := range g.MetaLeader().Servers {
 						leaders = append(leaders, self)
 					}
 				}
@@ -96,7 +102,7 @@ func TestLeadersDieWhileGroupsMeet(t *testing.T) {
 					return steps >= step // until the leader is killed
 				}
 				f.Mu.Unlock()
-				f.Meet()
+				f.JoinIslands()
 				<-reached
 				fs := f.Kill(leaders[victim])
 				f.Mu.Lock()
@@ -104,7 +110,7 @@ func TestLeadersDieWhileGroupsMeet(t *testing.T) {
 				f.Mu.Unlock()
 				time.Sleep(10 * time.Second)
 				f.Start(leaders[victim], fs)
-				f.BecomesOne()
+				f.AwaitMerge()
 				f.Until("$JS.API.STREAM.NAMES", "", `"streams":["S0","S1"]`)
 				for i := range groups {
 					f.Until(fmt.Sprint("s", i), "after", `"seq":2`)
@@ -113,4 +119,164 @@ func TestLeadersDieWhileGroupsMeet(t *testing.T) {
 			})
 		}
 	}
+}
+
+// disturbIslands cuts a server's power, separates or joins the islands, or changes the quality of the network.
+func disturbIslands(f *streamtest.Cluster, r *rand.Rand, home map[consensus.Node]int) {
+	switch r.IntN(6) {
+	case 0:
+		f.Heal()
+	case 1:
+		f.Mu.Lock()
+		f.Loss, f.Delay = r.IntN(20), time.Duration(r.IntN(50))*time.Millisecond
+		f.Mu.Unlock()
+	case 2:
+		f.Mu.Lock()
+		f.Island = home
+		f.Mu.Unlock()
+	case 3:
+		f.JoinIslands()
+	default:
+		one := consensus.Node(1 + r.IntN(len(home)))
+		fs := f.Kill(one)
+		time.Sleep(time.Duration(r.IntN(2000)) * time.Millisecond)
+		f.Start(one, fs)
+	}
+}
+
+// checkSharedStreams checks the stream SHARED of each former group: each becomes available when the previous one is
+// deleted.
+func checkSharedStreams(f *streamtest.Cluster, groups int) {
+	found := map[string]bool{}
+	for range groups {
+		var info jsapi.StreamInfoResponse
+		f.API("STREAM.INFO.SHARED", "", &info)
+		group := int(info.Config.Subjects[0][len("shared.")] - '0')
+		if info.State.Msgs != uint64(3+group) || found[info.Config.Subjects[0]] {
+			f.T.Errorf("%s has %d messages", info.Config.Subjects[0], info.State.Msgs)
+		}
+		found[info.Config.Subjects[0]] = true
+		f.API("STREAM.DELETE.SHARED", "", new(jsapi.Done))
+		time.Sleep(5 * time.Second)
+	}
+}
+
+// checkUserStreams checks that the servers have exactly the streams of these users, with their messages.
+func checkUserStreams(f *streamtest.Cluster, users []*user) {
+	var names jsapi.StreamNamesResponse
+	f.API("STREAM.NAMES", "", &names)
+	wanted := 0
+	for _, u := range users {
+		wanted += len(u.streams)
+		for name, msgs := range u.streams {
+			var info jsapi.StreamInfoResponse
+			f.API("STREAM.INFO."+name, "", &info)
+			if info.Error != nil || int(info.State.Msgs) != len(msgs) {
+				f.T.Errorf("%s has %d messages of %d: %+v", name, info.State.Msgs, len(msgs), info.Error)
+				continue
+			}
+			for i, text := range msgs {
+				answer, _ := f.Request("$JS.API.STREAM.MSG.GET."+name, fmt.Sprintf(`{"seq":%d}`, i+1))
+				var got jsapi.MsgGetResponse
+				if err := json.Unmarshal([]byte(answer), &got); err != nil || got.Message == nil || string(got.Message.Data) != text {
+					f.T.Errorf("%s, message %d: %s", name, i+1, answer)
+				}
+			}
+		}
+	}
+	if len(names.Streams) != wanted {
+		f.T.Errorf("there are the streams %v, and there should be %d", names.Streams, wanted)
+	}
+}
+
+// user is a client of one group.
+type user struct {
+	cluster *streamtest.Cluster
+	random  *rand.Rand
+	home    []consensus.Node
+	name    string
+	made    int
+	streams map[string][]string // existing streams, with their messages
+	done    chan struct{}
+}
+
+// work creates, deletes and publishes to streams until done is closed.
+func (u *user) work() {
+	for {
+		select {
+		case <-u.done:
+			return
+		default:
+		}
+		switch n := u.random.IntN(10); {
+		case len(u.streams) < 3 || n == 0:
+			u.made++
+			replicas := 1 + 2*u.random.IntN(2)
+			if len(u.home) == 1 {
+				replicas = 1
+			}
+			name := fmt.Sprintf("%s-%d", u.name, u.made)
+			u.until("$JS.API.STREAM.CREATE."+name, fmt.Sprintf(`{"name":%q,"subjects":[%q],"num_replicas":%d}`, name, name, replicas), `"did_create":true`)
+			u.streams[name] = []string{}
+		case n == 1:
+			name := u.randomStream()
+			u.until("$JS.API.STREAM.DELETE."+name, "", `"success":true`, `"err_code":10059`)
+			delete(u.streams, name)
+		default:
+			name := u.randomStream()
+			id := fmt.Sprint(name, " ", len(u.streams[name]))
+			u.until(name, id, `"seq":`)
+			u.streams[name] = append(u.streams[name], id)
+		}
+		time.Sleep(time.Duration(u.random.IntN(100)) * time.Millisecond)
+	}
+}
+
+// randomStream returns one of the user's streams.
+func (u *user) randomStream() string {
+	names := slices.Sorted(maps.Keys(u.streams))
+	return names[u.random.IntN(len(names))]
+}
+
+// until repeats a request to the servers that are connected to the user's own, until the response contains one of the
+// texts.
+func (u *user) until(subject, body string, want ...string) {
+	header := []byte("NATS/1.0\r\nNats-Msg-Id: " + body + "\r\n\r\n")
+	if strings.HasPrefix(subject, "$") {
+		header = nil
+	}
+	last := ""
+	for range 300 {
+		answers := make(chan string, 100)
+		for self, w := range u.cluster.All() {
+			if !u.cluster.Connected(self, u.home[0]) {
+				continue
+			}
+			reply := fmt.Sprint("reply.", w.LastID.Add(1))
+			sub := w.Client.Subscribe(reply, "", func(m *local.Msg) {
+				select {
+				case answers <- string(m.Payload):
+				default:
+				}
+			})
+			defer sub.Unsubscribe()
+			w.Client.Request(subject, reply, header, []byte(body))
+		}
+		for late := time.After(2 * time.Second); late != nil; {
+			select {
+			case last = <-answers:
+				for _, text := range want {
+					if strings.Contains(last, text) {
+						return
+					}
+				}
+				if !strings.Contains(last, `"code":503`) {
+					u.cluster.T.Logf("%s: %s", subject, last)
+				}
+			case <-late:
+				late = nil
+			}
+		}
+	}
+	u.cluster.T.Errorf("%s is never answered as it should: %s", subject, last)
 }

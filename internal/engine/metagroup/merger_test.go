@@ -15,14 +15,14 @@ import (
 // apart starts groups of servers that cannot reach each other. Each has its own streams. If older is not 0, the others
 // believe that this server has an earlier version.
 func apart(t *testing.T, older consensus.Node, groups ...[]consensus.Node) *streamtest.Cluster {
-	f := &streamtest.Cluster{T: t, Servers: map[consensus.Node]*streamtest.Server{}, Finds: true, Island: map[consensus.Node]int{}, Named: 1, Older: older}
+	f := &streamtest.Cluster{T: t, Discover: true, Island: map[consensus.Node]int{}, Configured: 1, OldVersion: older}
 	for i, group := range groups {
 		for _, self := range group {
 			f.Island[self] = i
 		}
 	}
 	for _, group := range groups {
-		f.Named = len(group)
+		f.Configured = len(group)
 		for _, self := range group {
 			f.Start(self, disk.NewMem())
 		}
@@ -36,12 +36,12 @@ func TestTwoServersMeet(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := apart(t, 0, []consensus.Node{1}, []consensus.Node{2})
 		for self, name := range map[consensus.Node]string{1: "A", 2: "B"} {
-			g := f.Only(self)
+			g := f.Subset(self)
 			g.Until("$JS.API.STREAM.CREATE."+name, `{"name":"`+name+`","subjects":["`+strings.ToLower(name)+`"]}`, `"did_create":true`)
 			g.Until(strings.ToLower(name), "before", `"seq":1`)
 		}
-		f.Meet()
-		f.BecomesOne()
+		f.JoinIslands()
+		f.AwaitMerge()
 		f.Until("$JS.API.STREAM.NAMES", "", `"streams":["A","B"]`)
 		for _, subject := range []string{"a", "b"} {
 			f.Until(subject, "after", `"seq":2`)
@@ -62,7 +62,7 @@ func TestTwoServersMeet(t *testing.T) {
 func TestTakenNames(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := apart(t, 0, []consensus.Node{1, 2, 3}, []consensus.Node{4, 5, 6})
-		for i, g := range []*streamtest.Cluster{f.Only(1, 2, 3), f.Only(4, 5, 6)} {
+		for i, g := range []*streamtest.Cluster{f.Subset(1, 2, 3), f.Subset(4, 5, 6)} {
 			g.Until("$JS.API.STREAM.CREATE.S", fmt.Sprintf(`{"name":"S","subjects":["s%d"],"num_replicas":3}`, i), `"did_create":true`)
 			g.Until("$JS.API.STREAM.CREATE.ONE", fmt.Sprintf(`{"name":"ONE","subjects":["one%d"]}`, i), `"did_create":true`)
 			g.Until(fmt.Sprint("$JS.API.STREAM.CREATE.T", i), fmt.Sprintf(`{"name":"T%d","subjects":["t.%d","t.x"],"num_replicas":3}`, i, i), `"did_create":true`)
@@ -71,8 +71,8 @@ func TestTakenNames(t *testing.T) {
 				g.Until(subject, "before", `"seq":1`)
 			}
 		}
-		f.Meet()
-		f.BecomesOne()
+		f.JoinIslands()
+		f.AwaitMerge()
 		time.Sleep(5 * time.Second)
 		served := []int{}
 		for i := range 2 {
@@ -113,7 +113,7 @@ func TestServerWasAway(t *testing.T) {
 		f := apart(t, 0, []consensus.Node{1, 2, 3}, []consensus.Node{4, 5, 6})
 		away := map[consensus.Node]*disk.Mem{}
 		for _, group := range [][]consensus.Node{{1, 2, 3}, {4, 5, 6}} {
-			g, last := f.Only(group...), group[2]
+			g, last := f.Subset(group...), group[2]
 			for _, name := range []string{"KEPT", "GONE"} {
 				name = fmt.Sprint(name, last)
 				g.Until("$JS.API.STREAM.CREATE."+name, `{"name":"`+name+`","subjects":["`+name+`"],"num_replicas":3}`, `"did_create":true`)
@@ -121,15 +121,15 @@ func TestServerWasAway(t *testing.T) {
 			}
 			time.Sleep(time.Second)
 			away[last] = f.Kill(last)
-			f.Only(group[:2]...).Until(fmt.Sprint("$JS.API.STREAM.DELETE.GONE", last), "", `"success":true`)
+			f.Subset(group[:2]...).Until(fmt.Sprint("$JS.API.STREAM.DELETE.GONE", last), "", `"success":true`)
 		}
-		f.Meet()
-		f.BecomesOne()
+		f.JoinIslands()
+		f.AwaitMerge()
 		time.Sleep(time.Minute)
 		for self, fs := range away {
 			f.Start(self, fs)
 		}
-		f.BecomesOne()
+		f.AwaitMerge()
 		time.Sleep(10 * time.Second)
 		f.Until("$JS.API.STREAM.NAMES", "", `"streams":["KEPT3","KEPT6"]`)
 		for self, w := range f.All() {
@@ -137,8 +137,8 @@ func TestServerWasAway(t *testing.T) {
 				t.Errorf("server %d has %d streams", self, n)
 			}
 		}
-		f.Becomes("KEPT3", 1, "S1", "S2", "S3")
-		f.Becomes("KEPT6", 1, "S4", "S5", "S6")
+		f.AwaitReplicas("KEPT3", 1, "S1", "S2", "S3")
+		f.AwaitReplicas("KEPT6", 1, "S4", "S5", "S6")
 		f.KillAll()
 	})
 }
@@ -153,20 +153,20 @@ func TestGroupsWaitForAnUpgrade(t *testing.T) {
 					f.KillAll()
 				}
 				f = apart(t, older, []consensus.Node{1, 2, 3}, []consensus.Node{4, 5, 6})
-				leads = f.Only(group...).Decider().Servers[older] != nil
+				leads = f.Subset(group...).MetaLeader().Servers[older] != nil
 			}
-			f.Meet()
+			f.JoinIslands()
 			time.Sleep(time.Minute)
-			if f.Group() != 0 {
+			if f.MetaGroup() != 0 {
 				t.Errorf("the groups have become one, and server %d does not know how", older)
 			}
-			for i, g := range []*streamtest.Cluster{f.Only(1, 2, 3), f.Only(4, 5, 6)} { // both can be used
+			for i, g := range []*streamtest.Cluster{f.Subset(1, 2, 3), f.Subset(4, 5, 6)} { // both can be used
 				g.Until(fmt.Sprint("$JS.API.STREAM.CREATE.S", i), fmt.Sprintf(`{"name":"S%d","subjects":["s%d"]}`, i, i), `"did_create":true`)
 			}
 			f.Mu.Lock()
-			f.Older = 0
+			f.OldVersion = 0
 			f.Mu.Unlock()
-			f.BecomesOne()
+			f.AwaitMerge()
 			f.Until("$JS.API.STREAM.NAMES", "", `"streams":["S0","S1"]`)
 			f.KillAll()
 		})

@@ -15,7 +15,7 @@ import (
 // TestHealthOfDistantServers: servers become healthy even if the meta leader's confirmation takes longer than one check.
 func TestHealthOfDistantServers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := &streamtest.Cluster{T: t, Servers: map[consensus.Node]*streamtest.Server{}, Finds: true, Named: 5}
+		f := &streamtest.Cluster{T: t, Discover: true, Configured: 5}
 		t.Cleanup(f.KillAll)
 		for self := range consensus.Node(5) { // with five voters, a follower's question takes two round trips
 			f.Start(self+1, disk.NewMem())

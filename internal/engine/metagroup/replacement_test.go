@@ -19,7 +19,7 @@ func TestDisksAreReplacedInTurn(t *testing.T) {
 	for name, replicas := range map[string]int{"no stream": 0, "three replicas": 3} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				f := &streamtest.Cluster{T: t, Servers: map[consensus.Node]*streamtest.Server{}, Finds: true}
+				f := &streamtest.Cluster{T: t, Discover: true}
 				defer f.KillAll()
 				for self := range consensus.Node(3) {
 					f.Start(self+1, disk.NewMem())
@@ -32,21 +32,21 @@ func TestDisksAreReplacedInTurn(t *testing.T) {
 				for old := consensus.Node(1); old <= 3; old++ {
 					f.Kill(old)
 					f.Start(old+10, disk.NewMem())
-					healthy, reason := f.BecomesHealthy(old+10, 4*time.Second)
+					healthy, reason := awaitHealthy(f, old+10, 4*time.Second)
 					_, peer, found := strings.Cut(reason, "nats server cluster peer-remove ")
 					if healthy || !found || replicas > 0 && !strings.Contains(reason, "'A > S'") {
 						t.Fatalf("server %d with an empty disk is healthy: %t; %s", old, healthy, reason)
 					}
-					if answer := f.Decider().System("SERVER.REMOVE", fmt.Sprintf(`{"peer_id":%q}`, peer)); !strings.Contains(answer, `"success":true`) {
+					if answer := f.MetaLeader().SystemRequest("SERVER.REMOVE", fmt.Sprintf(`{"peer_id":%q}`, peer)); !strings.Contains(answer, `"success":true`) {
 						t.Fatal(answer)
 					}
-					if healthy, reason = f.BecomesHealthy(old+10, 10*time.Second); !healthy {
+					if healthy, reason = awaitHealthy(f, old+10, 10*time.Second); !healthy {
 						t.Fatalf("server %d after the old one was removed: %s", old, reason)
 					}
 				}
 				f.Until("$JS.API.STREAM.CREATE.T", `{"name":"T","num_replicas":3}`, `"did_create":true`)
 				if replicas > 0 {
-					f.Becomes("S", 1, "S1", "S2", "S3")
+					f.AwaitReplicas("S", 1, "S1", "S2", "S3")
 				}
 			})
 		})
@@ -56,7 +56,7 @@ func TestDisksAreReplacedInTurn(t *testing.T) {
 // TestHealthBeforeTheRosterArrives: a server with an empty disk knows the meta leader long before it has the roster.
 func TestHealthBeforeTheRosterArrives(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := &streamtest.Cluster{T: t, Servers: map[consensus.Node]*streamtest.Server{}, Finds: true}
+		f := &streamtest.Cluster{T: t, Discover: true}
 		defer f.KillAll()
 		for self := range consensus.Node(3) {
 			f.Start(self+1, disk.NewMem())
@@ -69,7 +69,7 @@ func TestHealthBeforeTheRosterArrives(t *testing.T) {
 		}
 		f.Mu.Unlock()
 		f.Start(13, disk.NewMem())
-		if healthy, reason := f.BecomesHealthy(13, 5*time.Second); healthy || !strings.Contains(reason, "not current with the meta leader") {
+		if healthy, reason := awaitHealthy(f, 13, 5*time.Second); healthy || !strings.Contains(reason, "not current with the meta leader") {
 			t.Errorf("healthy: %t; %s", healthy, reason)
 		}
 	})
@@ -78,7 +78,7 @@ func TestHealthBeforeTheRosterArrives(t *testing.T) {
 // TestHealthAfterTheOnlyReplicaIsLost: once the operator has accepted the loss, the new server is healthy.
 func TestHealthAfterTheOnlyReplicaIsLost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := &streamtest.Cluster{T: t, Servers: map[consensus.Node]*streamtest.Server{}, Finds: true}
+		f := &streamtest.Cluster{T: t, Discover: true}
 		defer f.KillAll()
 		for self := range consensus.Node(3) {
 			f.Start(self+1, disk.NewMem())
@@ -88,11 +88,11 @@ func TestHealthAfterTheOnlyReplicaIsLost(t *testing.T) {
 		time.Sleep(time.Second)
 		f.Kill(old)
 		f.Start(old+10, disk.NewMem())
-		if healthy, reason := f.BecomesHealthy(old+10, 4*time.Second); healthy || !strings.Contains(reason, "'A > S'") {
+		if healthy, reason := awaitHealthy(f, old+10, 4*time.Second); healthy || !strings.Contains(reason, "'A > S'") {
 			t.Fatalf("healthy: %t; %s", healthy, reason)
 		}
-		f.Decider().System("SERVER.REMOVE", fmt.Sprintf(`{"peer":"S%d"}`, old))
-		if healthy, reason := f.BecomesHealthy(old+10, 10*time.Second); !healthy {
+		f.MetaLeader().SystemRequest("SERVER.REMOVE", fmt.Sprintf(`{"peer":"S%d"}`, old))
+		if healthy, reason := awaitHealthy(f, old+10, 10*time.Second); !healthy {
 			t.Error(reason)
 		}
 	})
@@ -102,7 +102,7 @@ func TestHealthAfterTheOnlyReplicaIsLost(t *testing.T) {
 // member has been removed. Here they cannot be replaced, because the new server lacks the stream's tag.
 func TestHealthAfterARestartDuringAReplacement(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := &streamtest.Cluster{T: t, Servers: map[consensus.Node]*streamtest.Server{}, Finds: true}
+		f := &streamtest.Cluster{T: t, Discover: true}
 		defer f.KillAll()
 		f.Options = func(o *jetstream.Options) {
 			if o.Members.Node < 10 {
@@ -116,13 +116,13 @@ func TestHealthAfterARestartDuringAReplacement(t *testing.T) {
 		time.Sleep(2 * time.Second) // until all servers are in the roster
 		f.Kill(3)
 		time.Sleep(5 * time.Second)
-		if answer := f.Decider().System("SERVER.REMOVE", `{"peer":"S3"}`); !strings.Contains(answer, `"success":true`) {
+		if answer := f.MetaLeader().SystemRequest("SERVER.REMOVE", `{"peer":"S3"}`); !strings.Contains(answer, `"success":true`) {
 			t.Fatal(answer)
 		}
 		fs := disk.NewMem()
 		for start := range 2 {
 			f.Start(13, fs)
-			if healthy, reason := f.BecomesHealthy(13, 5*time.Second); healthy || !strings.Contains(reason, "have not been replaced yet") {
+			if healthy, reason := awaitHealthy(f, 13, 5*time.Second); healthy || !strings.Contains(reason, "have not been replaced yet") {
 				t.Fatalf("start %d: healthy: %t; %s", start+1, healthy, reason)
 			}
 			if err := f.All()[13].Engine.MetaGroup().Save(); err != nil { // so that the next start does not replay the removal
@@ -131,4 +131,16 @@ func TestHealthAfterARestartDuringAReplacement(t *testing.T) {
 			fs = f.Kill(13)
 		}
 	})
+}
+
+// awaitHealthy polls the health of a server, and returns the last reason why it was unhealthy.
+func awaitHealthy(f *streamtest.Cluster, self consensus.Node, within time.Duration) (healthy bool, reason string) {
+	for until := time.Now().Add(within); time.Now().Before(until); time.Sleep(2 * time.Millisecond) {
+		fault := f.All()[self].Engine.ClusterHealth(false)
+		if fault == nil {
+			return true, reason
+		}
+		reason = fault.Error
+	}
+	return false, reason
 }

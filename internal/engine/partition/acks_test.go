@@ -15,7 +15,7 @@ import (
 func TestAnswersKeepTheirOrder(t *testing.T) {
 	w := streamtest.Start(t, disk.NewMem())
 	defer w.Stop()
-	w.Api("STREAM.CREATE.S", `{"name":"S","subjects":["s.>"]}`, nil)
+	w.API("STREAM.CREATE.S", `{"name":"S","subjects":["s.>"]}`, nil)
 	const publishers, messages = 3, 300
 	var inboxes [publishers]chan string
 	for i := range inboxes {

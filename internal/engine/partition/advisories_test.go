@@ -59,7 +59,7 @@ func (h *heard) next(subject string) (own, system string) {
 // none can.
 func TestLeadersAreAnnounced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := streamtest.Three(t)
+		f := streamtest.NewCluster(t)
 		events, stepDown := make(chan *local.Msg, 1000), map[*streamtest.Server]func(){}
 		for _, w := range f.All() {
 			system := account.New("SYS")
@@ -97,21 +97,21 @@ func TestLeadersAreAnnounced(t *testing.T) {
 		f.Create(`{"name":"S","subjects":["s"],"num_replicas":3}`)
 		own, _ := next("STREAM.LEADER_ELECTED.S")
 		var elected jsapi.GroupLeader
-		if err := json.Unmarshal([]byte(own), &elected); err != nil || elected.Stream != "S" || elected.Leader != f.Cluster("S").Leader || len(elected.Replicas) != 3 {
+		if err := json.Unmarshal([]byte(own), &elected); err != nil || elected.Stream != "S" || elected.Leader != f.ClusterInfo("S").Leader || len(elected.Replicas) != 3 {
 			t.Errorf("%s %v", own, err)
 		}
 		f.Request("$JS.API.CONSUMER.CREATE.S.c", `{"stream_name":"S","config":{"name":"c","durable_name":"c","ack_policy":"explicit"}}`)
 		for range 2 { // for the new consumer, and for the next leader of the stream
 			own, _ = next("CONSUMER.LEADER_ELECTED.S.c")
-			if err := json.Unmarshal([]byte(own), &elected); err != nil || elected.Consumer != "c" || elected.Leader != f.Cluster("S").Leader || len(elected.Replicas) != 3 {
+			if err := json.Unmarshal([]byte(own), &elected); err != nil || elected.Consumer != "c" || elected.Leader != f.ClusterInfo("S").Leader || len(elected.Replicas) != 3 {
 				t.Errorf("%s %v", own, err)
 			}
 			time.Sleep(time.Second)
-			f.Only(consensus.Node(elected.Leader[1]-'0')).Refuses("STREAM.LEADER.STEPDOWN.S", "", `"success":true`)
+			f.Subset(consensus.Node(elected.Leader[1]-'0')).ExpectError("STREAM.LEADER.STEPDOWN.S", "", `"success":true`)
 		}
 		next("STREAM.LEADER_ELECTED.S")
 
-		leader := f.Cluster("S").Leader
+		leader := f.ClusterInfo("S").Leader
 		for self := range f.All() {
 			if fmt.Sprint("S", self) != leader {
 				f.Kill(self)

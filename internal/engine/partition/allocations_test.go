@@ -12,7 +12,7 @@ import (
 func TestNoAllocationPerDirectGet(t *testing.T) {
 	w := streamtest.Start(t, disk.NewMem())
 	defer w.Stop()
-	w.Api("STREAM.CREATE.KV", bucket, nil)
+	w.API("STREAM.CREATE.KV", bucket, nil)
 	a := newAsker(w, 1)
 	a.store(1)
 	get := func() {

@@ -13,7 +13,6 @@ import (
 	"dunlin/internal/base/disk"
 	"dunlin/internal/engine/consensus"
 	"dunlin/internal/engine/jetstream"
-	"dunlin/internal/engine/journal"
 	"dunlin/internal/engine/local"
 	"dunlin/internal/proto/jsapi"
 	"dunlin/internal/testkit/short"
@@ -27,17 +26,17 @@ func TestBatchesSurviveACrashWhole(t *testing.T) {
 			t.Parallel()
 			r := rand.New(rand.NewPCG(seed, 8))
 			w := streamtest.Start(t, disk.NewMem())
-			w.Api("STREAM.CREATE.S", `{"name":"S","subjects":["s"],"allow_atomic":true}`, nil)
+			w.API("STREAM.CREATE.S", `{"name":"S","subjects":["s"],"allow_atomic":true}`, nil)
 			acked, batches := map[string]int{}, 0
 			for range 4 {
-				w.Fs.CrashAt(w.Fs.Changes() + 1 + r.IntN(40))
+				w.FS.CrashAt(w.FS.Changes() + 1 + r.IntN(40))
 				for {
 					batches++
 					id, n := fmt.Sprint("b", batches), 1+r.IntN(8)
 					if r.IntN(3) == 0 {
 						w.Ask("s", "single 1/1")
 					}
-					if !strings.Contains(w.Together("s", id, n), `"count"`) {
+					if !strings.Contains(publishBatch(w, "s", id, n), `"count"`) {
 						break
 					}
 					acked[id] = n
@@ -53,7 +52,7 @@ func TestBatchesSurviveACrashWhole(t *testing.T) {
 // checkBatches reads the stream: it must contain all acknowledged batches, and only complete ones.
 func checkBatches(w *streamtest.Server, acked map[string]int) {
 	w.T.Helper()
-	found, list := map[string]int{}, w.Holds("S", w.Info("S").State.Msgs)
+	found, list := map[string]int{}, w.AwaitMessages("S", w.StreamInfo("S").State.Msgs)
 	for i := 0; i < len(list); {
 		var id string
 		var seq, k, n int
@@ -78,24 +77,24 @@ func checkBatches(w *streamtest.Server, acked map[string]int) {
 // TestBatchOnThreeServers: a committed batch is on all servers. If the leader fails during a batch, it is on none.
 func TestBatchOnThreeServers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := streamtest.NewFlock(t, journal.Options{})
+		f := streamtest.NewCluster(t)
 		time.Sleep(5 * time.Second) // until all servers know the versions of the others
 		f.Request("$JS.API.STREAM.CREATE.S", `{"name":"S","num_replicas":3,"subjects":["s"],"allow_atomic":true}`)
 		_, leader := f.Request("s", "first")
 		w := f.All()[leader]
-		if answer := w.Together("s", "whole", 3); !strings.Contains(answer, `"batch":"whole","count":3`) {
+		if answer := publishBatch(w, "s", "whole", 3); !strings.Contains(answer, `"batch":"whole","count":3`) {
 			t.Fatal(answer)
 		}
-		if answer := <-w.Member("s", "half", 1, false, "half 1/2"); answer != "" {
+		if answer := <-publishAtomic(w, "s", "half", 1, false, "half 1/2"); answer != "" {
 			t.Fatal(answer)
 		}
 		f.Start(leader, f.Kill(leader))
 		_, next := f.Request("s", "last")
-		if answer := <-f.All()[next].Member("s", "half", 2, true, "half 2/2"); !strings.Contains(answer, `"err_code":10176`) {
+		if answer := <-publishAtomic(f.All()[next], "s", "half", 2, true, "half 2/2"); !strings.Contains(answer, `"err_code":10176`) {
 			t.Errorf("after a change of the leader: %s", answer)
 		}
 		for range 3 {
-			list, leader := f.Read()
+			list, leader := f.Messages()
 			if all := strings.Join(list, ", "); !strings.Contains(all, "whole 1/3, whole 2/3, whole 3/3, last") || strings.Contains(all, "half") {
 				t.Errorf("server %d has %s", leader, all)
 			}
@@ -108,14 +107,14 @@ func TestBatchOnThreeServers(t *testing.T) {
 // TestBatchesAwaitAnUpgrade: the third server may still have a version without support for batches.
 func TestBatchesAwaitAnUpgrade(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := &streamtest.Cluster{T: t, Servers: map[consensus.Node]*streamtest.Server{}}
+		f := &streamtest.Cluster{T: t}
 		f.Start(1, disk.NewMem())
 		f.Start(2, disk.NewMem())
 		f.Request("$JS.API.STREAM.CREATE.S", `{"name":"S","num_replicas":2,"subjects":["s"],"allow_atomic":true}`)
 		publish := func(want string) {
 			t.Helper()
 			_, leader := f.Request("s", "first")
-			if answer := f.All()[leader].Together("s", "b", 2); !strings.Contains(answer, want) {
+			if answer := publishBatch(f.All()[leader], "s", "b", 2); !strings.Contains(answer, want) {
 				t.Error(answer)
 			}
 		}
@@ -141,8 +140,8 @@ func TestBatchesAwaitAnUpgrade(t *testing.T) {
 func TestAbandonedBatches(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := streamtest.Start(t, disk.NewMem(), func(o *jetstream.Options) { o.Limits.Batching = jetstream.Batching{Total: 3} })
-		w.Api("STREAM.CREATE.S", `{"name":"S","subjects":["s"],"allow_atomic":true}`, nil)
-		w.Api("STREAM.CREATE.M", `{"name":"M","subjects":["m"],"allow_atomic":true,"storage":"memory"}`, nil)
+		w.API("STREAM.CREATE.S", `{"name":"S","subjects":["s"],"allow_atomic":true}`, nil)
+		w.API("STREAM.CREATE.M", `{"name":"M","subjects":["m"],"allow_atomic":true,"storage":"memory"}`, nil)
 		var told []string
 		w.Client.Subscribe(jsapi.SubjectBatchAbandoned+"*", "", func(m *local.Msg) {
 			var e jsapi.BatchAbandoned
@@ -152,12 +151,12 @@ func TestAbandonedBatches(t *testing.T) {
 			told = append(told, e.Stream+" "+e.BatchID+" "+e.Reason)
 		})
 		for _, subject := range [...]string{"s", "m", "s"} {
-			if answer := <-w.Member(subject, fmt.Sprint("b", w.LastID.Load()), 1, false, "x"); answer != "" {
+			if answer := <-publishAtomic(w, subject, fmt.Sprint("b", w.LastID.Load()), 1, false, "x"); answer != "" {
 				t.Fatal(answer)
 			}
 			time.Sleep(time.Second)
 		}
-		if answer := w.Together("m", "more", 1); !strings.Contains(answer, `"err_code":10210`) {
+		if answer := publishBatch(w, "m", "more", 1); !strings.Contains(answer, `"err_code":10210`) {
 			t.Errorf("with three open batches: %s", answer)
 		}
 		time.Sleep(time.Minute)
@@ -165,9 +164,32 @@ func TestAbandonedBatches(t *testing.T) {
 		if len(told) != 3 || !slices.IsSorted([]string{told[0][2:], told[1][2:], told[2][2:]}) || !strings.HasSuffix(told[2], " timeout") {
 			t.Errorf("advisories %q", told)
 		}
-		if answer := w.Together("m", "more", 1); !strings.Contains(answer, `"count":1`) {
+		if answer := publishBatch(w, "m", "more", 1); !strings.Contains(answer, `"count":1`) {
 			t.Errorf("after that: %s", answer)
 		}
 		w.Stop()
 	})
+}
+
+// publishAtomic publishes message n of an atomic batch, which last commits. The response is sent to the channel.
+func publishAtomic(w *streamtest.Server, subject, id string, n int, last bool, body string) <-chan string {
+	c := make(chan string, 10)
+	reply := fmt.Sprint("_INBOX.", w.LastID.Add(1))
+	w.Client.Subscribe(reply, "", func(m *local.Msg) { c <- string(m.Payload) })
+	header := fmt.Sprintf("NATS/1.0\r\nNats-Batch-Id: %s\r\nNats-Batch-Sequence: %d\r\n", id, n)
+	if last {
+		header += "Nats-Batch-Commit: 1\r\n"
+	}
+	if !w.Client.Request(subject, reply, []byte(header+"\r\n"), []byte(body)) {
+		w.T.Fatal("the client takes no more")
+	}
+	return c
+}
+
+// publishBatch publishes an atomic batch of n messages, and returns the response to the commit.
+func publishBatch(w *streamtest.Server, subject, id string, n int) string {
+	for i := range n - 1 {
+		publishAtomic(w, subject, id, i+1, false, fmt.Sprintf("%s %d/%d", id, i+1, n))
+	}
+	return <-publishAtomic(w, subject, id, n, true, fmt.Sprintf("%s %d/%d", id, n, n))
 }

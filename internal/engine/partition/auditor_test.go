@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"dunlin/internal/base/disk"
-	"dunlin/internal/engine/journal"
 	"dunlin/internal/engine/store"
 	"dunlin/internal/testkit/streamtest"
 )
@@ -52,7 +51,7 @@ func lose(t *testing.T, fs disk.FS, seq uint64) {
 // TestReplicaThatDiffersIsReplaced: the servers notice by themselves that one of them lacks a message.
 func TestReplicaThatDiffersIsReplaced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := streamtest.NewFlock(t, journal.Options{})
+		f := streamtest.NewCluster(t)
 		f.Expect("$JS.API.STREAM.CREATE.S", `{"name":"S","subjects":["s"],"num_replicas":3}`, `"did_create":true`)
 		f.Expect("$JS.API.CONSUMER.DURABLE.CREATE.S.c", `{"stream_name":"S","config":{"durable_name":"c"}}`, `"name":"c"`)
 		for range 5 {
@@ -65,13 +64,13 @@ func TestReplicaThatDiffersIsReplaced(t *testing.T) {
 		lose(t, fs, 3)
 		f.Start(wrong, fs)
 		f.Expect("s", "meanwhile", `"seq":7`)
-		want := f.Look()
+		want := describeStream(f)
 		time.Sleep(time.Minute)
-		if f.Copies.Load() != 1 {
-			t.Errorf("%d copies", f.Copies.Load())
+		if f.Snapshots.Load() != 1 {
+			t.Errorf("%d copies", f.Snapshots.Load())
 		}
-		f.Lead(wrong)
-		if got := f.Look(); got != want {
+		makeLeader(f, wrong)
+		if got := describeStream(f); got != want {
 			t.Errorf("server %d has\n%.2000s\nwant\n%.2000s", wrong, got, want)
 		}
 		f.KillAll()

@@ -20,8 +20,8 @@ func TestExpiredMessagesLeaveConsumers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := streamtest.Start(t, disk.NewMem())
 		defer w.Stop()
-		w.Api("STREAM.CREATE.S", `{"name":"S","subjects":["s.*"],"max_age":1000000000}`, nil)
-		w.Api("CONSUMER.CREATE.S.c", `{"stream_name":"S","config":{"durable_name":"c","ack_policy":"explicit","filter_subject":"s.2"}}`, nil)
+		w.API("STREAM.CREATE.S", `{"name":"S","subjects":["s.*"],"max_age":1000000000}`, nil)
+		w.API("CONSUMER.CREATE.S.c", `{"stream_name":"S","config":{"durable_name":"c","ack_policy":"explicit","filter_subject":"s.2"}}`, nil)
 		w.Call("s.1", "first") // after its expiry, the stream waits a moment before it looks for the next
 		time.Sleep(time.Millisecond)
 		w.Call("s.2", "second")
@@ -31,7 +31,7 @@ func TestExpiredMessagesLeaveConsumers(t *testing.T) {
 		}
 		time.Sleep(3 * time.Second)
 		var info jsapi.ConsumerResponse
-		if w.Api("CONSUMER.INFO.S.c", "", &info); info.NumAckPending != 0 || info.AckFloor.Stream != 2 {
+		if w.API("CONSUMER.INFO.S.c", "", &info); info.NumAckPending != 0 || info.AckFloor.Stream != 2 {
 			t.Errorf("%d messages are unacknowledged, and the ack floor is %d", info.NumAckPending, info.AckFloor.Stream)
 		}
 	})
@@ -42,12 +42,12 @@ func TestResetAfterAcks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := streamtest.Start(t, disk.NewMem())
 		defer w.Stop()
-		w.Api("STREAM.CREATE.S", `{"name":"S","subjects":["s"]}`, nil)
-		w.Api("CONSUMER.CREATE.S.c", `{"stream_name":"S","config":{"durable_name":"c","ack_policy":"none"}}`, nil)
+		w.API("STREAM.CREATE.S", `{"name":"S","subjects":["s"]}`, nil)
+		w.API("CONSUMER.CREATE.S.c", `{"stream_name":"S","config":{"durable_name":"c","ack_policy":"none"}}`, nil)
 		w.Call("s", "job")
 		w.Call("$JS.API.CONSUMER.MSG.NEXT.S.c", `{"no_wait":true}`)
 		var reset jsapi.ResetResponse
-		if w.Api("CONSUMER.RESET.S.c", "", &reset); reset.ResetSeq != 2 || reset.NumPending != 0 {
+		if w.API("CONSUMER.RESET.S.c", "", &reset); reset.ResetSeq != 2 || reset.NumPending != 0 {
 			t.Errorf("reset to %d, with %d messages pending", reset.ResetSeq, reset.NumPending)
 		}
 	})
@@ -58,10 +58,10 @@ func TestResetAfterAcks(t *testing.T) {
 func TestCreateAgainWithEmptyLists(t *testing.T) {
 	w := streamtest.Start(t, disk.NewMem())
 	for range 2 {
-		w.Api("STREAM.CREATE.S", `{"name":"S","subjects":["s"],"sources":[],"placement":{"tags":[]}}`, nil)
-		w.Api("CONSUMER.CREATE.S.c", `{"stream_name":"S","action":"create","config":{"durable_name":"c","backoff":[],"filter_subjects":[]}}`, nil)
+		w.API("STREAM.CREATE.S", `{"name":"S","subjects":["s"],"sources":[],"placement":{"tags":[]}}`, nil)
+		w.API("CONSUMER.CREATE.S.c", `{"stream_name":"S","action":"create","config":{"durable_name":"c","backoff":[],"filter_subjects":[]}}`, nil)
 		w.Stop()
-		w = streamtest.Start(t, w.Fs.Kill())
+		w = streamtest.Start(t, w.FS.Kill())
 	}
 	w.Stop()
 }
@@ -70,8 +70,8 @@ func TestCreateAgainWithEmptyLists(t *testing.T) {
 func TestTimesOutOfRange(t *testing.T) {
 	w := streamtest.Start(t, disk.NewMem())
 	defer w.Stop()
-	w.Api("STREAM.CREATE.S", `{"name":"S","subjects":["s"]}`, nil)
-	w.Api("CONSUMER.CREATE.S.c", `{"stream_name":"S","config":{"durable_name":"c"}}`, nil)
+	w.API("STREAM.CREATE.S", `{"name":"S","subjects":["s"]}`, nil)
+	w.API("CONSUMER.CREATE.S.c", `{"stream_name":"S","config":{"durable_name":"c"}}`, nil)
 	for _, at := range []string{"2020-01-01T00:00:00+24:00", "0000-01-01T00:00:00+02:00", "9999-12-31T23:00:00-02:00"} {
 		for subject, body := range map[string]string{
 			"STREAM.CREATE.S":     `{"name":"S","sources":[{"name":"B","opt_start_time":%q}]}`,
@@ -93,8 +93,8 @@ func TestResetReleasesAckedJobs(t *testing.T) {
 	gate := new(sync.RWMutex)
 	w := streamtest.Start(t, disk.NewMem(), func(o *jetstream.Options) { o.FS = slowDisk{o.FS, gate} })
 	defer w.Stop()
-	w.Api("STREAM.CREATE.S", `{"name":"S","subjects":["s"],"retention":"workqueue"}`, nil)
-	w.Api("CONSUMER.CREATE.S.c", `{"stream_name":"S","config":{"durable_name":"c","ack_policy":"explicit"}}`, nil)
+	w.API("STREAM.CREATE.S", `{"name":"S","subjects":["s"],"retention":"workqueue"}`, nil)
+	w.API("CONSUMER.CREATE.S.c", `{"stream_name":"S","config":{"durable_name":"c","ack_policy":"explicit"}}`, nil)
 	var acks []string
 	for range 3 {
 		w.Call("s", "job")
@@ -108,15 +108,15 @@ func TestResetReleasesAckedJobs(t *testing.T) {
 		w.Client.Request(ack, "", nil, nil)
 		w.Until("the job is acknowledged", func() bool {
 			var info jsapi.ConsumerResponse
-			w.Api("CONSUMER.INFO.S.c", "", &info)
+			w.API("CONSUMER.INFO.S.c", "", &info)
 			return info.NumAckPending == len(acks)-1-i
 		})
 	}
 	reset := w.Ask("$JS.API.CONSUMER.RESET.S.c", "")
-	w.Info("S") // by now the reset has been proposed
+	w.StreamInfo("S") // by now the reset has been proposed
 	open()
 	if answer := <-reset; !strings.Contains(answer, `"reset_seq":4`) {
 		t.Errorf("reset: %s", answer)
 	}
-	w.Wants("S")
+	wantMessages(w, "S")
 }

@@ -38,10 +38,10 @@ func TestCountsOfConsumers(t *testing.T) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			p := &plain{Server: streamtest.Start(t, disk.NewMem()), random: rand.New(rand.NewPCG(seed, 1)), stored: map[uint64]string{}, readers: map[string]*reader{}}
-			p.Api("STREAM.CREATE.S", `{"name":"S","subjects":["s.>"]}`, nil)
+			p.API("STREAM.CREATE.S", `{"name":"S","subjects":["s.>"]}`, nil)
 			for name, filter := range map[string]string{"all": "s.>", "a": "s.a", "b": "s.b"} {
 				p.readers[name] = &reader{filter: filter, open: map[uint64]string{}}
-				p.Api("CONSUMER.CREATE.S."+name, fmt.Sprintf(`{"stream_name":"S","config":{"durable_name":%q,"filter_subject":%q,"ack_policy":"explicit","ack_wait":3600000000000}}`, name, filter), nil)
+				p.API("CONSUMER.CREATE.S."+name, fmt.Sprintf(`{"stream_name":"S","config":{"durable_name":%q,"filter_subject":%q,"ack_policy":"explicit","ack_wait":3600000000000}}`, name, filter), nil)
 			}
 			for range 120 {
 				p.step()
@@ -89,7 +89,7 @@ func (p *plain) step() {
 	default:
 		p.log("restart")
 		p.Stop()
-		p.Server = streamtest.Start(p.T, p.Fs.Kill())
+		p.Server = streamtest.Start(p.T, p.FS.Kill())
 	}
 }
 
@@ -117,7 +117,7 @@ func (p *plain) purge(subject string) {
 	if p.random.IntN(2) == 0 {
 		keep, before = 0, p.random.Uint64N(p.last+2)
 	}
-	p.Api("STREAM.PURGE.S", fmt.Sprintf(`{"filter":%q,"keep":%d,"seq":%d}`, subject, keep, before), nil)
+	p.API("STREAM.PURGE.S", fmt.Sprintf(`{"filter":%q,"keep":%d,"seq":%d}`, subject, keep, before), nil)
 	p.log("purge ", subject, " keep ", keep, " before ", before)
 	var gone []uint64
 	for seq, s := range p.stored {
@@ -134,7 +134,7 @@ func (p *plain) purge(subject string) {
 func (p *plain) check() {
 	for name, c := range p.readers {
 		var info jsapi.ConsumerResponse
-		p.Api("CONSUMER.INFO.S."+name, "", &info)
+		p.API("CONSUMER.INFO.S."+name, "", &info)
 		pending := 0
 		for seq, s := range p.stored {
 			if seq > c.last && c.wants(s) {
@@ -146,7 +146,7 @@ func (p *plain) check() {
 		}
 	}
 	var info jsapi.StreamInfoResponse
-	if p.Api("STREAM.INFO.S", "", &info); int(info.State.Msgs) != len(p.stored) || info.State.LastSeq != p.last {
+	if p.API("STREAM.INFO.S", "", &info); int(info.State.Msgs) != len(p.stored) || info.State.LastSeq != p.last {
 		p.T.Fatalf("%d messages to %d, want %d to %d, after %v", info.State.Msgs, info.State.LastSeq, len(p.stored), p.last, p.did)
 	}
 }

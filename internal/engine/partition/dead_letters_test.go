@@ -1,6 +1,7 @@
 package partition_test
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -16,33 +17,33 @@ import (
 func TestDeadLetters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := streamtest.Start(t, disk.NewMem())
-		w.Api("STREAM.CREATE.DEAD", `{"name":"DEAD","subjects":["dead.>"],"duplicate_window":3600000000000}`, nil)
-		w.Api("STREAM.CREATE.S", `{"name":"S","subjects":["s.>"],"retention":"workqueue","max_age":600000000000,"metadata":{"dunlin.dead_letter":"dead.jobs"}}`, nil)
+		w.API("STREAM.CREATE.DEAD", `{"name":"DEAD","subjects":["dead.>"],"duplicate_window":3600000000000}`, nil)
+		w.API("STREAM.CREATE.S", `{"name":"S","subjects":["s.>"],"retention":"workqueue","max_age":600000000000,"metadata":{"dunlin.dead_letter":"dead.jobs"}}`, nil)
 		if answer := w.Call("$JS.API.CONSUMER.CREATE.S.c", `{"stream_name":"S","config":{"durable_name":"c","ack_policy":"explicit","metadata":{"dunlin.dead_letter":"s.dead"}}}`); !strings.Contains(answer, "which the consumer itself reads") {
 			t.Errorf("letters to the consumer itself: %s", answer)
 		}
-		w.Api("CONSUMER.CREATE.S.c", `{"stream_name":"S","config":{"durable_name":"c","ack_policy":"explicit","ack_wait":1000000000,"max_deliver":2}}`, nil)
+		w.API("CONSUMER.CREATE.S.c", `{"stream_name":"S","config":{"durable_name":"c","ack_policy":"explicit","ack_wait":1000000000,"max_deliver":2}}`, nil)
 		for _, job := range []string{"spoilt", "ended", "done", "late"} {
 			w.Publish("s."+job, "Nats-Msg-Id: "+job+"\r\nCustomer: ann", job)
 		}
-		replies := w.Take(3)
+		replies := w.Pull(3)
 		w.Call(replies["ended"], "+TERM no such customer")
 		w.Call(replies["done"], "+ACK")
 		time.Sleep(1100 * time.Millisecond)
-		w.Take(1)
+		w.Pull(1)
 		time.Sleep(1100 * time.Millisecond) // nobody acknowledges that delivery either
 		synctest.Wait()
 
 		dead := func(want int) {
 			t.Helper()
 			var info jsapi.StreamInfoResponse
-			if w.Api("STREAM.INFO.DEAD", "", &info); info.State.Msgs != uint64(want) {
+			if w.API("STREAM.INFO.DEAD", "", &info); info.State.Msgs != uint64(want) {
 				t.Errorf("there are %d dead letters, and not %d", info.State.Msgs, want)
 			}
 		}
 		dead(2)
 		w.Stop()
-		w = streamtest.Start(t, w.Fs)
+		w = streamtest.Start(t, w.FS)
 		defer w.Stop()
 		time.Sleep(11 * time.Minute) // "late" expires while the stream is idle
 		synctest.Wait()
@@ -50,7 +51,7 @@ func TestDeadLetters(t *testing.T) {
 		for subject, want := range map[string]string{"spoilt": "max_deliver", "ended": "terminated", "late": "expired"} {
 			found := false
 			for seq := 1; seq <= 3; seq++ {
-				header := w.Header("DEAD", seq)
+				header := storedHeader(w, "DEAD", seq)
 				if !strings.Contains(header, "Dunlin-Dead-Subject: s."+subject+"\r\n") {
 					continue
 				}
@@ -66,4 +67,12 @@ func TestDeadLetters(t *testing.T) {
 			}
 		}
 	})
+}
+
+// storedHeader returns the header of a stored message.
+func storedHeader(w *streamtest.Server, stream string, seq int) string {
+	w.T.Helper()
+	var got jsapi.MsgGetResponse
+	w.API("STREAM.MSG.GET."+stream, fmt.Sprintf(`{"seq":%d}`, seq), &got)
+	return string(got.Message.Header)
 }

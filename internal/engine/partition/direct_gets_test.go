@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"dunlin/internal/engine/consensus"
-	"dunlin/internal/engine/journal"
+	"dunlin/internal/engine/local"
 	"dunlin/internal/testkit/streamtest"
 )
 
@@ -16,7 +16,7 @@ import (
 // before.
 func TestDirectGetsAreNotOld(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := streamtest.NewFlock(t, journal.Options{})
+		f := streamtest.NewCluster(t)
 		t.Cleanup(f.KillAll)
 		f.Create(`{"name":"KV","subjects":["kv.>"],"num_replicas":3,"max_msgs_per_subject":1,"allow_direct":true}`)
 		answered := map[consensus.Node]int{}
@@ -33,7 +33,7 @@ func TestDirectGetsAreNotOld(t *testing.T) {
 			want := fmt.Sprint("\r\n\r\nvalue ", round)
 			for _, c := range [][2]string{{"KV.kv.a", ""}, {"KV", `{"last_by_subj":"kv.a"}`}, {"KV", `{"seq":1,"batch":2}`}, {"KV", `{"multi_last":["kv.>"]}`}} {
 				for self, w := range f.All() {
-					answers := w.Directly(c[0], c[1], 50*time.Millisecond)
+					answers := directGet(w, c[0], c[1], 50*time.Millisecond)
 					if len(answers) > 0 && !strings.HasSuffix(answers[0], want) {
 						t.Fatalf("server %d answers %s %s after value %d was acknowledged: %q", self, c[0], c[1], round, answers)
 					}
@@ -51,13 +51,13 @@ func TestDirectGetsAreNotOld(t *testing.T) {
 // error after which they can try again.
 func TestDirectGetsWithoutLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := streamtest.NewFlock(t, journal.Options{})
+		f := streamtest.NewCluster(t)
 		t.Cleanup(f.KillAll)
 		f.Create(`{"name":"KV","subjects":["kv.>"],"num_replicas":3,"allow_direct":true}`)
 		f.Request("kv.a", "value")
 		time.Sleep(time.Second)
 		leader := func() (n consensus.Node) {
-			_, _ = fmt.Sscanf(f.Cluster("KV").Leader, "S%d", &n)
+			_, _ = fmt.Sscanf(f.ClusterInfo("KV").Leader, "S%d", &n)
 			return n
 		}
 		for _, want := range []string{"value", "503 JetStream system temporarily unavailable"} {
@@ -68,7 +68,7 @@ func TestDirectGetsWithoutLeader(t *testing.T) {
 			time.Sleep(500 * time.Millisecond)
 			asked, answers := time.Now(), make(chan []string, 3)
 			for _, w := range f.All() {
-				go func() { answers <- w.Directly("KV.kv.a", "", 4*time.Second) }()
+				go func() { answers <- directGet(w, "KV.kv.a", "", 4*time.Second) }()
 			}
 			time.Sleep(500 * time.Millisecond)
 			f.Mu.Lock()
@@ -87,15 +87,64 @@ func TestDirectGetsWithoutLeader(t *testing.T) {
 // them for a moment after it was the leader.
 func TestReplicaBehindPassesDirectGetsOn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := streamtest.NewFlock(t, journal.Options{})
+		f := streamtest.NewCluster(t)
 		t.Cleanup(f.KillAll)
 		f.Create(`{"name":"KV","subjects":["kv.>"],"num_replicas":3,"allow_direct":true}`)
 		for range 20 {
-			if f.PassesOn() {
+			if forwardsGet(f) {
 				return
 			}
 			time.Sleep(1030 * time.Millisecond) // vary the time since the last check of the leader
 		}
 		t.Error("no server that was behind has passed a get on")
 	})
+}
+
+// directGet sends a direct get to one server, and returns the responses that arrive within the given time.
+func directGet(w *streamtest.Server, subject, body string, within time.Duration) (answers []string) {
+	c := w.Ask("$JS.API.DIRECT.GET."+subject, body)
+	for late := time.After(within); ; {
+		select {
+		case answer := <-c:
+			_, text, _ := strings.Cut(answer, "\n")
+			if answers = append(answers, text); !strings.Contains(text, "Nats-Num-Pending") || strings.Contains(text, "204 EOB") {
+				return answers
+			}
+		case <-late:
+			return answers
+		}
+	}
+}
+
+// forwardsGet makes the leader of KV a follower that lacks the last message, and requests that message from it. It returns
+// false if the server no longer received direct gets, or became the leader again.
+func forwardsGet(f *streamtest.Cluster) bool {
+	f.T.Helper()
+	f.Request("kv.a", "old")
+	time.Sleep(time.Second)
+	var behind consensus.Node
+	_, _ = fmt.Sscanf(f.ClusterInfo("KV").Leader, "S%d", &behind)
+	w, long := f.All()[behind], strings.Repeat("new", 1000)
+	f.Mu.Lock()
+	f.Drop = func(to consensus.Node, frame []byte) bool { return to == behind && len(frame) > len(long) }
+	f.Mu.Unlock()
+	defer func() {
+		f.Mu.Lock()
+		f.Drop = nil
+		f.Mu.Unlock()
+	}()
+	f.Request("$JS.API.STREAM.LEADER.STEPDOWN.KV", "")
+	f.Request("kv.a", long)
+	passed := make(chan string, 10)
+	answers := w.Ask("$JS.API.DIRECT.GET.KV.kv.a", "")
+	time.Sleep(100 * time.Millisecond)
+	sub := w.Client.Subscribe("$JS.API.DIRECT.GET.KV.kv.a", "_sys_", func(m *local.Msg) { passed <- m.Reply }) // another server
+	time.Sleep(5 * time.Second)
+	sub.Unsubscribe()
+	if len(answers) > 0 {
+		if answer := <-answers; !strings.Contains(answer, long) {
+			f.T.Errorf("a server that is behind answers %.100q", answer)
+		}
+	}
+	return len(passed) == 1
 }

@@ -26,7 +26,7 @@ func TestErasedBeforeTheAnswer(t *testing.T) {
 			r := rand.New(rand.NewPCG(1, 2))
 			fs := disk.NewMem()
 			w := streamtest.Start(t, fs)
-			w.Api("STREAM.CREATE.S", fmt.Sprintf(`{"name":"S","subjects":["s.>"],"compression":%q}`, compression), nil)
+			w.API("STREAM.CREATE.S", fmt.Sprintf(`{"name":"S","subjects":["s.>"],"compression":%q}`, compression), nil)
 			bodies := make([][]byte, 301)
 			for seq := range bodies[1:] {
 				body := make([]byte, 100+r.IntN(3000))
@@ -39,7 +39,7 @@ func TestErasedBeforeTheAnswer(t *testing.T) {
 				}
 			}
 			for seq := 300; seq > 0; seq -= 20 {
-				w.Api("STREAM.MSG.DELETE.S", fmt.Sprintf(`{"seq":%d}`, seq), nil)
+				w.API("STREAM.MSG.DELETE.S", fmt.Sprintf(`{"seq":%d}`, seq), nil)
 				if file := holds(t, fs, "js", bodies[seq][:50]); file != "" {
 					t.Fatalf("message %d is still in %s", seq, file)
 				}
@@ -100,7 +100,7 @@ func TestASecureDeleteIsCutShort(t *testing.T) {
 		for seed := range short.Count(uint64(3)) {
 			fs := disk.NewMem()
 			w := streamtest.Start(t, fs)
-			w.Api("STREAM.CREATE.S", `{"name":"S","subjects":["s"]}`, nil)
+			w.API("STREAM.CREATE.S", `{"name":"S","subjects":["s"]}`, nil)
 			for _, body := range []string{"before", secret, "after"} {
 				if answer := w.Call("s", body); !strings.Contains(answer, `"seq":`) {
 					t.Fatal(answer)
@@ -133,12 +133,12 @@ func TestASecureDeleteIsCutShort(t *testing.T) {
 func TestDeletesWhenTheLogFails(t *testing.T) {
 	w := streamtest.Start(t, disk.NewMem())
 	defer w.Stop()
-	w.Api("STREAM.CREATE.S", `{"name":"S","subjects":["s"]}`, nil)
+	w.API("STREAM.CREATE.S", `{"name":"S","subjects":["s"]}`, nil)
 	for range 6 {
 		w.Call("s", "x")
 	}
 	syncs, begun, goOn := 0, make(chan struct{}), make(chan struct{})
-	w.Fs.Script(func(op disk.Op, name string) error {
+	w.FS.Script(func(op disk.Op, name string) error {
 		if op != disk.OpSync || filepath.Ext(name) != ".journal" {
 			return nil
 		}

@@ -13,7 +13,7 @@ import (
 func TestALongIDThatNobodyWants(t *testing.T) {
 	w := streamtest.Start(t, disk.NewMem())
 	defer w.Stop()
-	w.Api("STREAM.CREATE.S", `{"name":"S","subjects":["s"],"retention":"interest"}`, nil)
+	w.API("STREAM.CREATE.S", `{"name":"S","subjects":["s"],"retention":"interest"}`, nil)
 	for i := range 20 {
 		answer := w.Publish("s", fmt.Sprint("Nats-Msg-Id: ", i, strings.Repeat("\x01", 1<<16+i*100)), "x")
 		if !strings.Contains(answer, `"err_code":10097`) {

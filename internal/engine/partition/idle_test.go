@@ -20,19 +20,19 @@ func TestManyStreamsAfterACrash(t *testing.T) {
 	w := streamtest.Start(t, disk.NewMem())
 	for i := range streams {
 		name := fmt.Sprint("S", i)
-		w.Api("STREAM.CREATE."+name, fmt.Sprintf(`{"name":%q,"subjects":["s.%d"],"max_age":3600000000000}`, name, i), nil)
-		w.Api("CONSUMER.CREATE."+name+".c", fmt.Sprintf(`{"stream_name":%q,"config":{"durable_name":"c","ack_policy":"explicit"}}`, name), nil)
+		w.API("STREAM.CREATE."+name, fmt.Sprintf(`{"name":%q,"subjects":["s.%d"],"max_age":3600000000000}`, name, i), nil)
+		w.API("CONSUMER.CREATE."+name+".c", fmt.Sprintf(`{"stream_name":%q,"config":{"durable_name":"c","ack_policy":"explicit"}}`, name), nil)
 		for j := range i + 1 {
 			w.Call(fmt.Sprint("s.", i), fmt.Sprint(i, " ", j))
 		}
 	}
-	fs := w.Fs.Restart(1)
+	fs := w.FS.Restart(1)
 	w.Stop()
 	w = streamtest.Start(t, fs)
 	defer w.Stop()
 	for i := range streams {
 		var info jsapi.StreamInfoResponse
-		w.Api(fmt.Sprint("STREAM.INFO.S", i), "", &info)
+		w.API(fmt.Sprint("STREAM.INFO.S", i), "", &info)
 		if info.State.Msgs != uint64(i+1) || info.State.Consumers != 1 {
 			t.Errorf("stream %d: %+v", i, info.State)
 		}
@@ -81,12 +81,12 @@ func crashed(t *testing.T, streams, msgs int, compression string) *disk.Mem {
 	w := streamtest.Start(t, disk.NewMem())
 	defer w.Stop()
 	for i := range streams {
-		w.Api(fmt.Sprint("STREAM.CREATE.S", i), fmt.Sprintf(`{"name":"S%d","subjects":["s.%d"],"compression":%q}`, i, i, compression), nil)
+		w.API(fmt.Sprint("STREAM.CREATE.S", i), fmt.Sprintf(`{"name":"S%d","subjects":["s.%d"],"compression":%q}`, i, i, compression), nil)
 		for range msgs {
 			w.Call(fmt.Sprint("s.", i), strings.Repeat("x", 30<<10))
 		}
 	}
-	return w.Fs.Restart(1)
+	return w.FS.Restart(1)
 }
 
 // TestManyStreamsWithFewFiles: after a crash, more streams than may have open files must replay a lot of commands. They
@@ -100,7 +100,7 @@ func TestManyStreamsWithFewFiles(t *testing.T) {
 	testkit.Eventually(t, "few files are open", func() bool { return open.Load() <= files })
 	for i := range streams {
 		var info jsapi.StreamInfoResponse
-		if w.Api(fmt.Sprint("STREAM.INFO.S", i), "", &info); info.State.Msgs != msgs {
+		if w.API(fmt.Sprint("STREAM.INFO.S", i), "", &info); info.State.Msgs != msgs {
 			t.Errorf("stream %d: %+v", i, info.State)
 		}
 	}
@@ -115,7 +115,7 @@ func TestPutDownWhileRewritten(t *testing.T) {
 	defer w.Stop()
 	for i := range streams {
 		for seq := range msgs {
-			w.Api(fmt.Sprint("STREAM.MSG.GET.S", i), fmt.Sprintf(`{"seq":%d}`, seq+1), nil)
+			w.API(fmt.Sprint("STREAM.MSG.GET.S", i), fmt.Sprintf(`{"seq":%d}`, seq+1), nil)
 		}
 	}
 }
@@ -138,7 +138,7 @@ func TestPutDownOnAFullDisk(t *testing.T) {
 	full.Store(false)
 	for i := range streams {
 		var info jsapi.StreamInfoResponse
-		if w.Api(fmt.Sprint("STREAM.INFO.S", i), "", &info); info.State.Msgs != msgs {
+		if w.API(fmt.Sprint("STREAM.INFO.S", i), "", &info); info.State.Msgs != msgs {
 			t.Errorf("stream %d: %+v", i, info.State)
 		}
 	}

@@ -30,9 +30,9 @@ func TestWhatBindsAPushConsumer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := streamtest.Start(t, disk.NewMem())
 		defer w.Stop()
-		w.Api("STREAM.CREATE.S", `{"name":"S","subjects":["s"]}`, nil)
+		w.API("STREAM.CREATE.S", `{"name":"S","subjects":["s"]}`, nil)
 		for _, group := range []string{"", "q"} {
-			w.Api("CONSUMER.CREATE.S.c"+group, fmt.Sprintf(
+			w.API("CONSUMER.CREATE.S.c"+group, fmt.Sprintf(
 				`{"stream_name":"S","config":{"durable_name":"c%s","deliver_subject":"to.c","deliver_group":%[1]q}}`, group), nil)
 		}
 		for _, c := range []struct {

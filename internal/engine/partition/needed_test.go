@@ -30,7 +30,7 @@ func TestMessagesStayForWhoNeedsThem(t *testing.T) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			n := &needs{Server: streamtest.Start(t, disk.NewMem()), random: rand.New(rand.NewPCG(seed, 2)), stored: map[uint64]map[string]bool{}, subject: map[uint64]string{}, readers: map[string]string{}}
-			n.Api("STREAM.CREATE.S", `{"name":"S","subjects":["s.>"],"retention":"interest"}`, nil)
+			n.API("STREAM.CREATE.S", `{"name":"S","subjects":["s.>"],"retention":"interest"}`, nil)
 			for range 150 {
 				n.step()
 				n.check()
@@ -89,7 +89,7 @@ func (n *needs) step() {
 		}
 	case step < 20 && !there:
 		n.readers[name] = []string{"s.>", "s.a", "s.b"}[n.random.IntN(3)]
-		n.Api("CONSUMER.CREATE.S."+name, fmt.Sprintf(`{"stream_name":"S","config":{"durable_name":%q,"filter_subject":%q,"ack_policy":"explicit","ack_wait":3600000000000}}`, name, n.readers[name]), nil)
+		n.API("CONSUMER.CREATE.S."+name, fmt.Sprintf(`{"stream_name":"S","config":{"durable_name":%q,"filter_subject":%q,"ack_policy":"explicit","ack_wait":3600000000000}}`, name, n.readers[name]), nil)
 		n.log("create ", name, " ", n.readers[name])
 		for seq, who := range n.stored {
 			if n.wants(name, n.subject[seq]) {
@@ -97,14 +97,14 @@ func (n *needs) step() {
 			}
 		}
 	case step == 20 && there:
-		n.Api("CONSUMER.DELETE.S."+name, "", nil)
+		n.API("CONSUMER.DELETE.S."+name, "", nil)
 		n.log("delete ", name)
 		delete(n.readers, name)
 		for seq := range n.stored {
 			n.settle(name, seq)
 		}
 	case step > 21:
-		fs := n.Fs
+		fs := n.FS
 		if step == 22 {
 			n.log("kill")
 			fs = fs.Kill()
@@ -119,7 +119,7 @@ func (n *needs) step() {
 
 func (n *needs) check() {
 	var info jsapi.StreamInfoResponse
-	n.Api("STREAM.INFO.S", `{"deleted_details":true}`, &info)
+	n.API("STREAM.INFO.S", `{"deleted_details":true}`, &info)
 	if int(info.State.Msgs) != len(n.stored) || info.State.LastSeq != n.last {
 		n.T.Fatalf("%d messages to %d, without %v, want %v to %d, after %s", info.State.Msgs, info.State.LastSeq, info.State.Deleted, n.stored, n.last, strings.Join(n.did, "\n"))
 	}

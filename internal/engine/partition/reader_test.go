@@ -65,7 +65,7 @@ const bucket = `{"name":"KV","subjects":["kv.>"],"max_msgs_per_subject":1,"allow
 func TestDirectGetsSeeWhatTheirClientHasWritten(t *testing.T) {
 	w := streamtest.Start(t, disk.NewMem())
 	defer w.Stop()
-	w.Api("STREAM.CREATE.KV", bucket, nil)
+	w.API("STREAM.CREATE.KV", bucket, nil)
 	const rounds = 500
 	var seen, clients sync.WaitGroup
 	var over atomic.Bool
@@ -102,7 +102,7 @@ func TestDirectGetsSeeWhatTheirClientHasWritten(t *testing.T) {
 func TestDirectGetOfNewerLevel(t *testing.T) {
 	w := streamtest.Start(t, disk.NewMem())
 	defer w.Stop()
-	w.Api("STREAM.CREATE.KV", bucket, nil)
+	w.API("STREAM.CREATE.KV", bucket, nil)
 	w.Call("kv.a", "value")
 	answers := make(chan string, 1)
 	w.Client.Subscribe("_INBOX.level", "", func(m *local.Msg) { answers <- string(m.Header) + string(m.Payload) })

@@ -19,9 +19,9 @@ func TestSegmentsThatCannotBeSynced(t *testing.T) {
 	fs, log := disk.NewMem(), &testkit.Log{}
 	fs.Forget()
 	w := streamtest.Start(t, fs, streamtest.LogTo(log))
-	w.Api("STREAM.CREATE.S", `{"name":"S","subjects":["s.>"],"retention":"interest"}`, nil)
-	w.Api("STREAM.CREATE.T", `{"name":"T","subjects":["t"],"max_msgs":10}`, nil)
-	w.Api("CONSUMER.CREATE.S.c", `{"stream_name":"S","config":{"durable_name":"c","ack_policy":"explicit"}}`, nil)
+	w.API("STREAM.CREATE.S", `{"name":"S","subjects":["s.>"],"retention":"interest"}`, nil)
+	w.API("STREAM.CREATE.T", `{"name":"T","subjects":["t"],"max_msgs":10}`, nil)
+	w.API("CONSUMER.CREATE.S.c", `{"stream_name":"S","config":{"durable_name":"c","ack_policy":"explicit"}}`, nil)
 	var full atomic.Bool
 	fs.Script(func(op disk.Op, name string) error {
 		if full.Load() && op == disk.OpSync && strings.HasSuffix(name, ".seg") {
@@ -66,7 +66,7 @@ func TestSegmentsThatCannotBeSynced(t *testing.T) {
 	}
 	for range 3 {
 		var info jsapi.StreamInfoResponse
-		if w.Api("STREAM.INFO.S", "", &info); int(info.State.Msgs) != n-2 || int(info.State.LastSeq) != n {
+		if w.API("STREAM.INFO.S", "", &info); int(info.State.Msgs) != n-2 || int(info.State.LastSeq) != n {
 			t.Fatalf("%d messages up to %d; %d were published and 2 acknowledged", info.State.Msgs, info.State.LastSeq, n)
 		}
 		w.Stop()

@@ -57,9 +57,9 @@ func TestPublishersAreServedDuringAPurge(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := streamtest.Start(t, disk.NewMem(), slowJournal(time.Millisecond)) // the purge cannot outrun the publisher
 				defer w.Stop()
-				w.Api("STREAM.CREATE.S", fmt.Sprintf(`{"name":"S","subjects":["s.>"],"storage":%q}`, storage), nil)
-				w.Api("CONSUMER.CREATE.S.c", `{"stream_name":"S","config":{"durable_name":"c","filter_subject":"s.a","ack_policy":"explicit"}}`, nil)
-				w.Fill(2000)
+				w.API("STREAM.CREATE.S", fmt.Sprintf(`{"name":"S","subjects":["s.>"],"storage":%q}`, storage), nil)
+				w.API("CONSUMER.CREATE.S.c", `{"stream_name":"S","config":{"durable_name":"c","filter_subject":"s.a","ack_policy":"explicit"}}`, nil)
+				fillStream(w, 2000)
 				answers, stored := w.Ask("$JS.API.STREAM.PURGE.S", `{"filter":"s.a"}`), uint64(0)
 				var answer jsapi.PurgeResponse
 				for !answer.Success {
@@ -73,13 +73,13 @@ func TestPublishersAreServedDuringAPurge(t *testing.T) {
 					default:
 					}
 				}
-				st := w.State()
+				st := streamState(w)
 				left := st.Subjects["s.a"]
 				if storage == "file" && left < 2 || left+answer.Purged != 1000+stored || st.Subjects["s.b"] != 1000 {
 					t.Errorf("%d were purged and %d published meanwhile, and there are %v", answer.Purged, stored, st.Subjects)
 				}
 				var c jsapi.ConsumerResponse
-				if w.Api("CONSUMER.INFO.S.c", "", &c); c.NumPending != left {
+				if w.API("CONSUMER.INFO.S.c", "", &c); c.NumPending != left {
 					t.Errorf("the consumer waits for %d messages of %d", c.NumPending, left)
 				}
 			})
@@ -99,11 +99,11 @@ func TestPurgesInSteps(t *testing.T) {
 		`{"seq":1000}`:                  "200, map[]",
 	} {
 		w := streamtest.Start(t, disk.NewMem())
-		w.Api("STREAM.CREATE.S", `{"name":"S","subjects":["s.>"]}`, nil)
-		w.Fill(200)
+		w.API("STREAM.CREATE.S", `{"name":"S","subjects":["s.>"]}`, nil)
+		fillStream(w, 200)
 		var answer jsapi.PurgeResponse
-		w.Api("STREAM.PURGE.S", request, &answer)
-		if got := fmt.Sprintf("%d, %v", answer.Purged, w.State().Subjects); got != want {
+		w.API("STREAM.PURGE.S", request, &answer)
+		if got := fmt.Sprintf("%d, %v", answer.Purged, streamState(w).Subjects); got != want {
 			t.Errorf("%s: %s, want %s", request, got, want)
 		}
 		w.Stop()
@@ -116,21 +116,21 @@ func TestACrashDuringAPurge(t *testing.T) {
 	for seed := range uint64(12) {
 		r, fs := rand.New(rand.NewPCG(seed, 0)), disk.NewMem()
 		w := streamtest.Start(t, fs)
-		w.Api("STREAM.CREATE.S", `{"name":"S","subjects":["s.>"]}`, nil)
-		w.Fill(60)
+		w.API("STREAM.CREATE.S", `{"name":"S","subjects":["s.>"]}`, nil)
+		fillStream(w, 60)
 		fs.CrashAt(fs.Changes() + 1 + r.IntN(60))
 		_, text, _ := strings.Cut(<-w.Ask("$JS.API.STREAM.PURGE.S", `{"filter":"s.a"}`), "\n")
 		w.Stop()
 		w = streamtest.Start(t, fs.Restart(r.Uint64()))
-		st := w.State()
+		st := streamState(w)
 		if left := st.Subjects["s.a"]; strings.Contains(text, `"success":true`) && left > 0 || st.Subjects["s.b"] != 30 {
 			t.Errorf("seed %d: after the answer %s, there are %v", seed, text, st.Subjects)
 		}
 		for seq := uint64(59); seq > 59-2*st.Subjects["s.a"]; seq -= 2 {
-			w.Api("STREAM.MSG.GET.S", fmt.Sprintf(`{"seq":%d}`, seq), nil)
+			w.API("STREAM.MSG.GET.S", fmt.Sprintf(`{"seq":%d}`, seq), nil)
 		}
-		w.Api("STREAM.PURGE.S", `{"filter":"s.a"}`, nil)
-		if st := w.State(); st.Subjects["s.a"] != 0 || st.Subjects["s.b"] != 30 {
+		w.API("STREAM.PURGE.S", `{"filter":"s.a"}`, nil)
+		if st := streamState(w); st.Subjects["s.a"] != 0 || st.Subjects["s.b"] != 30 {
 			t.Errorf("seed %d: after another purge, there are %v", seed, st.Subjects)
 		}
 		w.Stop()
@@ -144,10 +144,10 @@ func TestAShorterMaxAge(t *testing.T) {
 	for seed := range short.Count(uint64(12)) {
 		r, fs := rand.New(rand.NewPCG(seed, 0)), disk.NewMem()
 		w := streamtest.Start(t, fs)
-		w.Api("STREAM.CREATE.S", `{"name":"S","subjects":["s.>"]}`, nil)
-		w.Fill(60)
-		old := w.State().LastTime
-		for !w.State().LastTime.After(old.Add(1e8)) {
+		w.API("STREAM.CREATE.S", `{"name":"S","subjects":["s.>"]}`, nil)
+		fillStream(w, 60)
+		old := streamState(w).LastTime
+		for !streamState(w).LastTime.After(old.Add(1e8)) {
 			w.Publish("s.c", "", "")
 		}
 		if seed > 0 {
@@ -164,10 +164,29 @@ func TestAShorterMaxAge(t *testing.T) {
 		w.Stop()
 		w = streamtest.Start(t, fs.Restart(r.Uint64()))
 		var info jsapi.StreamInfoResponse
-		w.Api("STREAM.INFO.S", "", &info)
+		w.API("STREAM.INFO.S", "", &info)
 		if updated := info.Config.MaxAge == 1e8; updated != (info.State.FirstSeq > 60) || answer.StreamInfo != nil && !updated {
 			t.Errorf("seed %d: after the answer %s, max_age is %v, and the first message %d", seed, text, info.Config.MaxAge, info.State.FirstSeq)
 		}
 		w.Stop()
+	}
+}
+
+// streamState returns the state of S, with the number of messages on each subject.
+func streamState(w *streamtest.Server) jsapi.StreamState {
+	w.T.Helper()
+	var info jsapi.StreamInfoResponse
+	w.API("STREAM.INFO.S", `{"subjects_filter":">"}`, &info)
+	return info.State
+}
+
+// fillStream publishes messages to s.a and s.b in turn. In tests, each command removes only two messages, so a purge needs
+// many commands.
+func fillStream(w *streamtest.Server, n int) {
+	w.T.Helper()
+	for i := range n {
+		if answer := w.Publish([]string{"s.a", "s.b"}[i%2], "", fmt.Sprint(i)); !strings.Contains(answer, `"seq"`) {
+			w.T.Fatal(answer)
+		}
 	}
 }

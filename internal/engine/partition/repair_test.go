@@ -10,7 +10,6 @@ import (
 
 	"dunlin/internal/base/disk"
 	"dunlin/internal/engine/consensus"
-	"dunlin/internal/engine/journal"
 	"dunlin/internal/testkit/streamtest"
 )
 
@@ -47,7 +46,7 @@ func damage(t *testing.T, fs *disk.Mem, kind string) (files int) {
 // TestDamagedReplicaIsRepaired: a server with damaged files gets the stream from the others automatically.
 func TestDamagedReplicaIsRepaired(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := streamtest.NewFlock(t, journal.Options{})
+		f := streamtest.NewCluster(t)
 		f.Expect("$JS.API.STREAM.CREATE.S", `{"name":"S","subjects":["s"],"num_replicas":3}`, `"did_create":true`)
 		f.Expect("$JS.API.CONSUMER.DURABLE.CREATE.S.c", `{"stream_name":"S","config":{"durable_name":"c"}}`, `"name":"c"`)
 		for range 20 {
@@ -62,16 +61,16 @@ func TestDamagedReplicaIsRepaired(t *testing.T) {
 			}
 			f.Start(self, fs)
 			f.Expect("s", "meanwhile", `"seq"`)
-			want := f.Look()
+			want := describeStream(f)
 			time.Sleep(time.Minute)
-			if f.Copies.Load() != int64(self) {
+			if f.Snapshots.Load() != int64(self) {
 				t.Fatal("the damage was not noticed")
 			}
 			if fault := f.All()[self].Engine.Health("A", "S", ""); fault != nil {
 				t.Fatalf("server %d: %s", self, fault.Error)
 			}
-			f.Lead(self)
-			if got := f.Look(); got != want {
+			makeLeader(f, self)
+			if got := describeStream(f); got != want {
 				t.Errorf("server %d has\n%.2000s\nwant\n%.2000s", self, got, want)
 			}
 			time.Sleep(2 * time.Minute)
@@ -84,11 +83,11 @@ func TestDamagedReplicaIsRepaired(t *testing.T) {
 // which takes only seconds.
 func TestDamagedReplicaIsNotHealthy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := streamtest.NewFlock(t, journal.Options{})
+		f := streamtest.NewCluster(t)
 		f.Expect("$JS.API.STREAM.CREATE.S", `{"name":"S","subjects":["s"],"num_replicas":3}`, `"did_create":true`)
 		f.Expect("s", "message", `"seq"`)
 		time.Sleep(2 * time.Minute) // until there are checkpoints
-		f.Lead(1)
+		makeLeader(f, 1)
 		fs := f.Kill(2).Restart(1)
 		if damage(t, fs, ".state") == 0 {
 			t.Fatal("there is no file to damage")
@@ -101,7 +100,7 @@ func TestDamagedReplicaIsNotHealthy(t *testing.T) {
 			}
 			time.Sleep(50 * time.Millisecond)
 		}
-		if f.Copies.Load() != 1 {
+		if f.Snapshots.Load() != 1 {
 			t.Error("the damage was not noticed")
 		}
 		if fault := engine.ClusterHealth(false); fault != nil {
@@ -114,21 +113,21 @@ func TestDamagedReplicaIsNotHealthy(t *testing.T) {
 // TestDamagedMessageIsRepaired: the leader finds a damaged message when a client requests it.
 func TestDamagedMessageIsRepaired(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := streamtest.NewFlock(t, journal.Options{})
+		f := streamtest.NewCluster(t)
 		f.Expect("$JS.API.STREAM.CREATE.S", `{"name":"S","subjects":["s"],"num_replicas":3}`, `"did_create":true`)
 		f.Expect("$JS.API.CONSUMER.DURABLE.CREATE.S.c", `{"stream_name":"S","config":{"durable_name":"c"}}`, `"name":"c"`)
 		for range 20 {
 			f.Expect("s", strings.Repeat("x", 10_000), `"seq"`)
 		}
 		time.Sleep(2 * time.Minute) // until there are checkpoints
-		want := f.Look()
+		want := describeStream(f)
 		fs := f.Kill(2).Restart(1)
 		if damage(t, fs, ".seg") == 0 {
 			t.Fatal("there is no file to damage")
 		}
 		f.Start(2, fs)
 		time.Sleep(time.Minute)
-		f.Lead(2)
+		makeLeader(f, 2)
 		for seq := range 20 { // some of them cannot be read
 			f.Request("$JS.API.STREAM.MSG.GET.S", fmt.Sprintf(`{"seq":%d}`, seq+1))
 		}
@@ -136,8 +135,8 @@ func TestDamagedMessageIsRepaired(t *testing.T) {
 		if fault := f.All()[2].Engine.Health("A", "S", ""); fault != nil {
 			t.Fatalf("server 2: %s", fault.Error)
 		}
-		f.Lead(2)
-		if got := f.Look(); got != want {
+		makeLeader(f, 2)
+		if got := describeStream(f); got != want {
 			t.Errorf("server 2 has\n%.2000s\nwant\n%.2000s", got, want)
 		}
 		f.KillAll()

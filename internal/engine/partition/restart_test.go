@@ -16,14 +16,14 @@ import (
 // stopped or the machine crashed.
 func TestWorkInProgressOverARestart(t *testing.T) {
 	for name, end := range map[string]func(*streamtest.Server) *disk.Mem{
-		"stopped": func(w *streamtest.Server) *disk.Mem { w.Stop(); return w.Fs },
-		"crashed": func(w *streamtest.Server) *disk.Mem { fs := w.Fs.Restart(1); w.Stop(); return fs },
+		"stopped": func(w *streamtest.Server) *disk.Mem { w.Stop(); return w.FS },
+		"crashed": func(w *streamtest.Server) *disk.Mem { fs := w.FS.Restart(1); w.Stop(); return fs },
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := streamtest.Start(t, disk.NewMem())
-				w.Api("STREAM.CREATE.S", `{"name":"S","subjects":["s.>"],"retention":"workqueue","allow_msg_ttl":true,"duplicate_window":3600000000000}`, nil)
-				w.Api("CONSUMER.CREATE.S.c", `{"stream_name":"S","config":{"durable_name":"c","ack_policy":"explicit","ack_wait":1000000000,"max_deliver":2,"max_ack_pending":6}}`, nil)
+				w.API("STREAM.CREATE.S", `{"name":"S","subjects":["s.>"],"retention":"workqueue","allow_msg_ttl":true,"duplicate_window":3600000000000}`, nil)
+				w.API("CONSUMER.CREATE.S.c", `{"stream_name":"S","config":{"durable_name":"c","ack_policy":"explicit","ack_wait":1000000000,"max_deliver":2,"max_ack_pending":6}}`, nil)
 				exhausted := make(chan struct{}, 10)
 				w.Client.Subscribe("$JS.EVENT.ADVISORY.CONSUMER.MAX_DELIVERIES.S.c", "", func(*local.Msg) { exhausted <- struct{}{} })
 				for _, job := range []string{"done", "removed", "expired", "delayed", "spoilt", "ended", "in progress"} {
@@ -35,18 +35,18 @@ func TestWorkInProgressOverARestart(t *testing.T) {
 						t.Fatal(answer)
 					}
 				}
-				replies := w.Take(6)
+				replies := w.Pull(6)
 				w.Call(replies["done"], "+ACK")
 				w.Call(replies["ended"], "+TERM")
 				w.Call(replies["delayed"], `-NAK {"delay":3600000000000}`)
-				w.Api("STREAM.MSG.DELETE.S", `{"seq":2}`, nil)
+				w.API("STREAM.MSG.DELETE.S", `{"seq":2}`, nil)
 				time.Sleep(1100 * time.Millisecond)
-				w.Take(2) // "expired" and "spoilt" for the last time
+				w.Pull(2) // "expired" and "spoilt" for the last time
 				time.Sleep(1100 * time.Millisecond)
 				if synctest.Wait(); len(exhausted) != 2 {
 					t.Errorf("%d advisories of messages that have had all deliveries", len(exhausted))
 				}
-				w.Take(1)
+				w.Pull(1)
 				time.Sleep(200 * time.Millisecond) // deliveries are logged a little later
 
 				fs := end(w)
@@ -54,7 +54,7 @@ func TestWorkInProgressOverARestart(t *testing.T) {
 				w = streamtest.Start(t, fs)
 				defer w.Stop()
 				var info jsapi.StreamInfoResponse
-				w.Api("STREAM.INFO.S", "", &info)
+				w.API("STREAM.INFO.S", "", &info)
 				if info.State.Msgs != 3 {
 					t.Errorf("%d messages are left, and not what is delayed, spoilt and in progress", info.State.Msgs)
 				}
@@ -70,7 +70,7 @@ func TestWorkInProgressOverARestart(t *testing.T) {
 						w.Call(reply, "+ACK")
 					}
 				}
-				w.Api("STREAM.INFO.S", "", &info)
+				w.API("STREAM.INFO.S", "", &info)
 				if info.State.Msgs != 1 {
 					t.Errorf("%d messages are left, and not only the one that nobody could do", info.State.Msgs)
 				}
@@ -84,8 +84,8 @@ func TestWorkInProgressOverARestart(t *testing.T) {
 func TestAConfirmedJobHasLeftItsPlace(t *testing.T) {
 	w := streamtest.Start(t, disk.NewMem())
 	defer w.Stop()
-	w.Api("STREAM.CREATE.S", `{"name":"S","subjects":["s.>"],"retention":"workqueue","max_msgs":1,"discard":"new"}`, nil)
-	w.Api("CONSUMER.CREATE.S.c", `{"stream_name":"S","config":{"durable_name":"c","ack_policy":"explicit"}}`, nil)
+	w.API("STREAM.CREATE.S", `{"name":"S","subjects":["s.>"],"retention":"workqueue","max_msgs":1,"discard":"new"}`, nil)
+	w.API("CONSUMER.CREATE.S.c", `{"stream_name":"S","config":{"durable_name":"c","ack_policy":"explicit"}}`, nil)
 	for i := range 200 {
 		if answer := w.Call("s.job", "job"); strings.Contains(answer, "error") {
 			t.Fatalf("job %d: %s", i, answer)
@@ -93,7 +93,7 @@ func TestAConfirmedJobHasLeftItsPlace(t *testing.T) {
 		if answer := w.Call("s.job", "more"); !strings.Contains(answer, "maximum messages exceeded") {
 			t.Fatalf("the queue is full, and takes %d: %s", i, answer)
 		}
-		w.Call(w.Take(1)["job"], "+ACK")
+		w.Call(w.Pull(1)["job"], "+ACK")
 	}
 }
 
@@ -102,15 +102,15 @@ func TestAConfirmedJobHasLeftItsPlace(t *testing.T) {
 func TestAckWaitGoesOnOverRestarts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := streamtest.Start(t, disk.NewMem())
-		w.Api("STREAM.CREATE.S", `{"name":"S","subjects":["s.>"],"retention":"workqueue"}`, nil)
-		w.Api("CONSUMER.CREATE.S.c", `{"stream_name":"S","config":{"durable_name":"c","ack_policy":"explicit","ack_wait":3000000000}}`, nil)
+		w.API("STREAM.CREATE.S", `{"name":"S","subjects":["s.>"],"retention":"workqueue"}`, nil)
+		w.API("CONSUMER.CREATE.S.c", `{"stream_name":"S","config":{"durable_name":"c","ack_policy":"explicit","ack_wait":3000000000}}`, nil)
 		w.Call("s.job", "job")
 		for range 2 { // this also applies to the second delivery
-			w.Take(1)
+			w.Pull(1)
 			given := time.Now()
 			for range 5 {
 				time.Sleep(500 * time.Millisecond)
-				fs := w.Fs.Kill()
+				fs := w.FS.Kill()
 				w.Stop()
 				w = streamtest.Start(t, fs)
 			}
@@ -119,7 +119,7 @@ func TestAckWaitGoesOnOverRestarts(t *testing.T) {
 			}
 			time.Sleep(700 * time.Millisecond)
 		}
-		w.Take(1)
+		w.Pull(1)
 		w.Stop()
 	})
 }

@@ -32,7 +32,7 @@ func TestScrub(t *testing.T) {
 		text, fs := new(safeBuffer), disk.NewMem()
 		w := streamtest.Start(t, fs, func(o *jetstream.Options) { o.Log = slog.New(slog.NewTextHandler(text, nil)) })
 		defer w.Stop()
-		w.Api("STREAM.CREATE.S", `{"name":"S","subjects":["s"]}`, nil)
+		w.API("STREAM.CREATE.S", `{"name":"S","subjects":["s"]}`, nil)
 		for range 300 {
 			w.Publish("s", "A: b", strings.Repeat("x", 1000))
 		}

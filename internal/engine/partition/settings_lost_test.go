@@ -12,7 +12,7 @@ import (
 // update still takes effect.
 func TestUpdateWhileTheLogHasAHigherRevision(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := streamtest.Three(t)
+		f := streamtest.NewCluster(t)
 		f.Until("$JS.API.STREAM.CREATE.S", limited("s", -1), `"did_create":true`)
 		f.Expect("s", "first", `"seq":1}`)
 		_, leader := f.Expect("s", "second", `"seq":2}`)

@@ -31,7 +31,7 @@ func TestLeaderWithOldSettings(t *testing.T) {
 		}},
 		"from a copy": {away: true, then: func(*streamtest.Cluster) {}},
 		"from a leader of an earlier version": {then: func(f *streamtest.Cluster) {
-			f.Lead(1)
+			makeLeader(f, 1)
 			if err := f.All()[1].Engine.Partition("A", "S").DropRevision(); err != nil {
 				f.T.Fatal(err)
 			}
@@ -39,20 +39,20 @@ func TestLeaderWithOldSettings(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				f := streamtest.NewFlock(t, streamtest.SmallJournal)
+				f := streamtest.NewCluster(t, streamtest.WithSmallJournal)
 				defer f.KillAll()
 				f.Until("$JS.API.STREAM.CREATE.S", limited("old", 5), `"did_create":true`)
 				time.Sleep(time.Second)
-				f.WithholdRoster(3)
+				f.WithholdMetadata(3)
 				time.Sleep(5 * time.Second)
-				f.Lead(1)
+				makeLeader(f, 1)
 				var fs *disk.Mem
 				msgs, size := 20, 10
 				if c.away {
 					msgs, size = 200, 40_000 // more than the journals keep
 					fs = f.Kill(3)
 				}
-				f.Only(1, 2).Until("$JS.API.STREAM.UPDATE.S", limited("new", -1), `"max_msgs":-1`)
+				f.Subset(1, 2).Until("$JS.API.STREAM.UPDATE.S", limited("new", -1), `"max_msgs":-1`)
 				for n := range msgs {
 					f.Expect("new", strings.Repeat("x", size), fmt.Sprintf(`"seq":%d}`, n+1))
 				}
@@ -61,15 +61,15 @@ func TestLeaderWithOldSettings(t *testing.T) {
 				}
 				c.then(f)
 				time.Sleep(5 * time.Second)
-				if c.away && f.Copies.Load() == 0 {
+				if c.away && f.Snapshots.Load() == 0 {
 					t.Fatal("the server has needed no copy")
 				}
-				f.Lead(3)
+				makeLeader(f, 3)
 				f.Expect("$JS.API.STREAM.INFO.S", "", fmt.Sprintf(`"messages":%d,`, msgs))
 				f.Expect("$JS.API.STREAM.INFO.S", "", `"max_msgs":-1`)
 				f.Expect("new", "later", fmt.Sprintf(`"seq":%d}`, msgs+1))
 
-				f.WithholdRoster(0)
+				f.WithholdMetadata(0)
 				time.Sleep(5 * time.Second)
 				f.Expect("$JS.API.STREAM.INFO.S", "", fmt.Sprintf(`"messages":%d,`, msgs+1))
 				f.Until("$JS.API.STREAM.UPDATE.S", limited("new", 7), `"messages":7,`)
@@ -81,7 +81,7 @@ func TestLeaderWithOldSettings(t *testing.T) {
 // TestUpdateOfSettingsWithoutRevision: a stream whose settings were written by an earlier version can be updated.
 func TestUpdateOfSettingsWithoutRevision(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := streamtest.Three(t)
+		f := streamtest.NewCluster(t)
 		f.Until("$JS.API.STREAM.CREATE.S", limited("s", -1), `"did_create":true`)
 		f.Expect("s", "first", `"seq":1}`)
 		_, leader := f.Expect("s", "second", `"seq":2}`)

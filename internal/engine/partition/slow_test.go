@@ -59,10 +59,10 @@ func TestWhatWaitsForASlowDisk(t *testing.T) {
 			gate := new(sync.RWMutex)
 			w := streamtest.Start(t, disk.NewMem(), func(o *jetstream.Options) { o.FS = slowDisk{o.FS, gate} })
 			defer w.Stop()
-			w.Api("STREAM.CREATE.S", `{"name":"S","subjects":["s"]}`, nil)
-			w.Api("CONSUMER.CREATE.S.c", `{"stream_name":"S","config":{"durable_name":"c","ack_policy":"explicit"}}`, nil)
+			w.API("STREAM.CREATE.S", `{"name":"S","subjects":["s"]}`, nil)
+			w.API("CONSUMER.CREATE.S.c", `{"stream_name":"S","config":{"durable_name":"c","ack_policy":"explicit"}}`, nil)
 			w.Call("s", "x")
-			w.Take(1)
+			w.Pull(1)
 			var answers atomic.Int64
 			w.Client.Subscribe(c.reply, "", func(*local.Msg) { answers.Add(1) })
 			gate.Lock()
@@ -73,7 +73,7 @@ func TestWhatWaitsForASlowDisk(t *testing.T) {
 			for range 3 { // two messages are in flight, and the others wait behind them
 				w.Ask("s", "x")
 				w.Call("$JS.API.STREAM.NAMES", "")
-				other.Api("STREAM.INFO.S", "", nil)
+				other.API("STREAM.INFO.S", "", nil)
 			}
 			for i := range many {
 				if !w.Client.Request(c.subject, c.reply, nil, []byte(c.body)) {
@@ -84,14 +84,14 @@ func TestWhatWaitsForASlowDisk(t *testing.T) {
 				}
 				// The first report holds one acknowledgement, and none is left in the inbox: each could hold as many again.
 				if c.atOnce == 0 && (i == 0 || i == many-1) {
-					other.Api("STREAM.INFO.S", "", nil)
-					other.Api("STREAM.INFO.S", "", nil)
+					other.API("STREAM.INFO.S", "", nil)
+					other.API("STREAM.INFO.S", "", nil)
 				}
 			}
 			testkit.Eventually(t, "answers at once", func() bool { return int(answers.Load()) >= c.atOnce })
 			open()
 			testkit.Eventually(t, "the API", func() bool { return strings.Contains(w.Call("$JS.API.STREAM.INFO.S", ""), `"config"`) })
-			w.Api("CONSUMER.CREATE.S.d", `{"stream_name":"S","config":{"durable_name":"d","ack_policy":"explicit"}}`, nil)
+			w.API("CONSUMER.CREATE.S.d", `{"stream_name":"S","config":{"durable_name":"d","ack_policy":"explicit"}}`, nil)
 			if n := int(answers.Load()); n == 0 || n > c.most {
 				t.Errorf("%d answers, want at most %d", n, c.most)
 			}
@@ -105,7 +105,7 @@ func TestRefusedWhileOthersAreOnTheirWay(t *testing.T) {
 	gate := new(sync.RWMutex)
 	w := streamtest.Start(t, disk.NewMem(), func(o *jetstream.Options) { o.FS = slowDisk{o.FS, gate} })
 	defer w.Stop()
-	w.Api("STREAM.CREATE.S", `{"name":"S","subjects":["s"]}`, nil)
+	w.API("STREAM.CREATE.S", `{"name":"S","subjects":["s"]}`, nil)
 	refused := make(chan string, 1)
 	w.Client.Subscribe("_INBOX.fast.$FI", "", func(m *local.Msg) { refused <- string(m.Payload) })
 	for i := range 10 {
@@ -136,7 +136,7 @@ func TestMoreWaitsThanOneCommandTakes(t *testing.T) {
 		o.FS, o.BufferedBytes, o.Journal = slowDisk{o.FS, gate}, 1<<30, journal.Options{}
 	})
 	defer w.Stop()
-	w.Api("STREAM.CREATE.S", `{"name":"S","subjects":["s"],"storage":"file"}`, nil)
+	w.API("STREAM.CREATE.S", `{"name":"S","subjects":["s"],"storage":"file"}`, nil)
 	body := strings.Repeat("x", 8<<20)
 	gate.Lock()
 	var answers []<-chan string

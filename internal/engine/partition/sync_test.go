@@ -32,9 +32,9 @@ func TestRelaxedSync(t *testing.T) {
 				relaxed := func(o *jetstream.Options) { o.SyncInterval, o.Journal.Total = c.interval, 64<<20 }
 				for seed := range uint64(10) {
 					w := streamtest.Start(t, fs, relaxed)
-					w.Api("STREAM.CREATE.S", fmt.Sprintf(`{"name":"S","subjects":["s.>"],"persist_mode":%q}`, c.persist), nil)
+					w.API("STREAM.CREATE.S", fmt.Sprintf(`{"name":"S","subjects":["s.>"],"persist_mode":%q}`, c.persist), nil)
 					var info jsapi.StreamInfoResponse
-					w.Api("STREAM.INFO.S", "", &info)
+					w.API("STREAM.INFO.S", "", &info)
 					if int(info.State.LastSeq) < last || info.State.Msgs != info.State.LastSeq {
 						t.Fatalf("%d messages up to %d, and %d were on the disk", info.State.Msgs, info.State.LastSeq, last)
 					}
@@ -61,7 +61,7 @@ func TestRelaxedSync(t *testing.T) {
 					w.Stop()
 					fs = after
 					w = streamtest.Start(t, fs, relaxed)
-					w.Api("STREAM.INFO.S", "", &info)
+					w.API("STREAM.INFO.S", "", &info)
 					lost += before - int(info.State.LastSeq)
 					w.Stop()
 				}
@@ -79,7 +79,7 @@ func TestOneSyncForARequest(t *testing.T) {
 		fs := disk.NewMem()
 		w := streamtest.Start(t, fs)
 		defer w.Stop()
-		w.Api("STREAM.CREATE.S", `{"name":"S","subjects":["s.>"]}`, nil)
+		w.API("STREAM.CREATE.S", `{"name":"S","subjects":["s.>"]}`, nil)
 		var syncs atomic.Int32
 		fs.Script(func(op disk.Op, _ string) error {
 			if op == disk.OpSync {

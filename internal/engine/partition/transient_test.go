@@ -22,12 +22,12 @@ func TestAConsumerThatEndedWithTheServerStaysAway(t *testing.T) {
 			w := streamtest.Start(t, disk.NewMem())
 			const config = `{"name":"S","subjects":["s.*"],"max_msgs":2,"retention":%q}`
 			retention := map[bool]string{false: "interest", true: "limits"}[later]
-			w.Api("STREAM.CREATE.S", fmt.Sprintf(config, retention), nil)
-			w.Api("CONSUMER.CREATE.S.a", `{"stream_name":"S","config":{"durable_name":"a","ack_policy":"explicit","filter_subject":"s.a"}}`, nil)
-			w.Api("CONSUMER.CREATE.S.b", `{"stream_name":"S","config":{"name":"b","ack_policy":"none","mem_storage":true,"filter_subject":"s.b","inactive_threshold":3600000000000}}`, nil)
+			w.API("STREAM.CREATE.S", fmt.Sprintf(config, retention), nil)
+			w.API("CONSUMER.CREATE.S.a", `{"stream_name":"S","config":{"durable_name":"a","ack_policy":"explicit","filter_subject":"s.a"}}`, nil)
+			w.API("CONSUMER.CREATE.S.b", `{"stream_name":"S","config":{"name":"b","ack_policy":"none","mem_storage":true,"filter_subject":"s.b","inactive_threshold":3600000000000}}`, nil)
 			w = w.Kill()
 			if later {
-				w.Api("STREAM.UPDATE.S", fmt.Sprintf(config, "interest"), nil)
+				w.API("STREAM.UPDATE.S", fmt.Sprintf(config, "interest"), nil)
 			}
 			for _, subject := range []string{"s.a", "s.b", "s.b"} {
 				if answer := w.Call(subject, "x"); strings.Contains(answer, "error") {
@@ -37,7 +37,7 @@ func TestAConsumerThatEndedWithTheServerStaysAway(t *testing.T) {
 			for range 2 {
 				w = w.Kill()
 				var info jsapi.StreamInfoResponse
-				w.Api("STREAM.INFO.S", "", &info)
+				w.API("STREAM.INFO.S", "", &info)
 				if s := info.State; s.Msgs != 1 || s.FirstSeq != 1 || s.LastSeq != 3 || s.Consumers != 1 {
 					t.Errorf("%d messages from %d to %d for %d consumers, want the one of the durable consumer", s.Msgs, s.FirstSeq, s.LastSeq, s.Consumers)
 				}
@@ -51,7 +51,7 @@ func TestAConsumerThatEndedWithTheServerStaysAway(t *testing.T) {
 // once, and creates another one.
 func TestWatchersHearOfANewLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := streamtest.Three(t)
+		f := streamtest.NewCluster(t)
 		f.Create(`{"name":"S","subjects":["s"],"num_replicas":3}`)
 		missed := make(chan time.Time, 100)
 		for _, w := range f.All() {
@@ -61,9 +61,9 @@ func TestWatchersHearOfANewLeader(t *testing.T) {
 				}
 			})
 		}
-		f.Api("CONSUMER.CREATE.S.w", `{"stream_name":"S","config":{"name":"w","deliver_subject":"watch","ack_policy":"none","mem_storage":true,"num_replicas":1,"idle_heartbeat":5000000000,"flow_control":true,"inactive_threshold":300000000000}}`, new(jsapi.ConsumerResponse))
+		f.API("CONSUMER.CREATE.S.w", `{"stream_name":"S","config":{"name":"w","deliver_subject":"watch","ack_policy":"none","mem_storage":true,"num_replicas":1,"idle_heartbeat":5000000000,"flow_control":true,"inactive_threshold":300000000000}}`, new(jsapi.ConsumerResponse))
 		time.Sleep(time.Second)
-		f.Refuses("STREAM.LEADER.STEPDOWN.S", "", `"success":true`)
+		f.ExpectError("STREAM.LEADER.STEPDOWN.S", "", `"success":true`)
 		asked := time.Now()
 		select {
 		case at := <-missed:

@@ -17,7 +17,7 @@ func TestScheduleWithUnterminatedHeader(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			w := streamtest.Start(t, disk.NewMem())
 			defer w.Stop()
-			w.Api("STREAM.CREATE.S", `{"name":"S","subjects":["s.*"],"allow_direct":true,"allow_msg_schedules":true,"allow_rollup_hdrs":true}`, nil)
+			w.API("STREAM.CREATE.S", `{"name":"S","subjects":["s.*"],"allow_direct":true,"allow_msg_schedules":true,"allow_rollup_hdrs":true}`, nil)
 			w.Client.Publish("s.k", "", []byte("NATS/1.0\r\nNats-Schedule: @every 1s\r\nNats-Schedule-Target: s.t"+end), nil)
 			time.Sleep(2 * time.Second)
 			if got := w.Call("$JS.API.DIRECT.GET.S.s.t", ""); !strings.Contains(got, "Nats-Scheduler: s.k\r\n") {

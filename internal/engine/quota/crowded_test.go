@@ -24,8 +24,8 @@ func TestAnotherProgramFillsTheDisk(t *testing.T) {
 			t.Parallel()
 			fs := disk.NewMem()
 			w := streamtest.Start(t, fs)
-			w.Api("STREAM.CREATE.S", `{"name":"S","subjects":["s.>"]}`, nil)
-			w.Api("CONSUMER.CREATE.S.c", `{"stream_name":"S","config":{"durable_name":"c","ack_policy":"explicit"}}`, nil)
+			w.API("STREAM.CREATE.S", `{"name":"S","subjects":["s.>"]}`, nil)
+			w.API("CONSUMER.CREATE.S.c", `{"stream_name":"S","config":{"durable_name":"c","ack_policy":"explicit"}}`, nil)
 			var writes atomic.Int64
 			var space atomic.Bool
 			fs.Script(func(op disk.Op, name string) error {
@@ -40,7 +40,7 @@ func TestAnotherProgramFillsTheDisk(t *testing.T) {
 				for range 20 {
 					answers = append(answers, w.Ask("s.a", body))
 				}
-				w.Api("STREAM.INFO.S", "", nil)
+				w.API("STREAM.INFO.S", "", nil)
 			}
 			if got := w.Call("$JS.API.CONSUMER.MSG.NEXT.S.c", `{"no_wait":true}`); from > 30 && got != body {
 				t.Errorf("reading: %.200s", got)
@@ -59,7 +59,7 @@ func TestAnotherProgramFillsTheDisk(t *testing.T) {
 			acked++
 			for range 2 {
 				var info jsapi.StreamInfoResponse
-				w.Api("STREAM.INFO.S", "", &info)
+				w.API("STREAM.INFO.S", "", &info)
 				if int(info.State.Msgs) != acked {
 					t.Fatalf("there are %d messages, and %d were acknowledged", info.State.Msgs, acked)
 				}
@@ -79,8 +79,8 @@ func TestAcknowledgedWithoutSpace(t *testing.T) {
 	fs.SetSpace(whole)
 	w := streamtest.Start(t, fs)
 	defer w.Stop()
-	w.Api("STREAM.CREATE.S", `{"name":"S","subjects":["s.>"],"retention":"workqueue"}`, nil)
-	w.Api("CONSUMER.CREATE.S.c", `{"stream_name":"S","config":{"durable_name":"c","ack_policy":"explicit","max_ack_pending":-1}}`, nil)
+	w.API("STREAM.CREATE.S", `{"name":"S","subjects":["s.>"],"retention":"workqueue"}`, nil)
+	w.API("CONSUMER.CREATE.S.c", `{"stream_name":"S","config":{"durable_name":"c","ack_policy":"explicit","max_ack_pending":-1}}`, nil)
 	all := 2000
 	for range all {
 		if answer := w.Call("s.a", "x"); strings.Contains(answer, "error") {
@@ -120,7 +120,7 @@ func TestAcknowledgedWithoutSpace(t *testing.T) {
 		t.Fatalf("acknowledgement %d is not confirmed when there is space again", done)
 	}
 	var info jsapi.StreamInfoResponse
-	w.Api("STREAM.INFO.S", "", &info)
+	w.API("STREAM.INFO.S", "", &info)
 	if int(info.State.Msgs) != all-done {
 		t.Errorf("%d messages are left after %d of %d were done", info.State.Msgs, done, all)
 	}
@@ -133,8 +133,8 @@ func TestAServerStartsOnAFullDisk(t *testing.T) {
 	fs := disk.NewMem()
 	fs.SetSpace(whole)
 	w := streamtest.Start(t, fs)
-	w.Api("STREAM.CREATE.S", `{"name":"S","subjects":["s.>"]}`, nil)
-	w.Api("CONSUMER.CREATE.S.c", `{"stream_name":"S","config":{"durable_name":"c","ack_policy":"explicit"}}`, nil)
+	w.API("STREAM.CREATE.S", `{"name":"S","subjects":["s.>"]}`, nil)
+	w.API("CONSUMER.CREATE.S.c", `{"stream_name":"S","config":{"durable_name":"c","ack_policy":"explicit"}}`, nil)
 	for range 100 {
 		if answer := w.Call("s.a", strings.Repeat("x", 5000)); strings.Contains(answer, "error") {
 			t.Fatal(answer)
@@ -148,7 +148,7 @@ func TestAServerStartsOnAFullDisk(t *testing.T) {
 	for range 3 {
 		w.Stop()
 		w = streamtest.Start(t, fs)
-		w.Call(w.Take(1)[strings.Repeat("x", 5000)], "+ACK")
+		w.Call(w.Pull(1)[strings.Repeat("x", 5000)], "+ACK")
 		if answer := w.Call("s.a", "x"); !strings.Contains(answer, "insufficient storage resources available") {
 			t.Errorf("a message for the full disk: %s", answer)
 		}
@@ -157,7 +157,7 @@ func TestAServerStartsOnAFullDisk(t *testing.T) {
 	fs.SetSpace(whole)
 	testkit.Eventually(t, "messages are taken again", func() bool { return !strings.Contains(w.Call("s.a", "x"), "error") })
 	var info jsapi.StreamInfoResponse
-	w.Api("STREAM.INFO.S", "", &info)
+	w.API("STREAM.INFO.S", "", &info)
 	if info.State.Msgs != 101 {
 		t.Errorf("there are %d messages, and 101 were acknowledged", info.State.Msgs)
 	}

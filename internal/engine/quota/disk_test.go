@@ -37,8 +37,8 @@ func TestASmallVolume(t *testing.T) {
 			fs.SetSpace(volume)
 			w := streamtest.Start(t, fs, usual)
 			defer w.Stop()
-			w.Api("STREAM.CREATE.R", `{"name":"R","subjects":["r"],"max_bytes":1000000}`, nil)
-			w.Api("STREAM.CREATE.S", `{"name":"S","subjects":["s"]}`, nil)
+			w.API("STREAM.CREATE.R", `{"name":"R","subjects":["r"],"max_bytes":1000000}`, nil)
+			w.API("STREAM.CREATE.S", `{"name":"S","subjects":["s"]}`, nil)
 			body, stored := strings.Repeat("x", 50_000), int64(0)
 			for range 2 * volume / int64(len(body)) {
 				if answer := w.Call("r", body); strings.Contains(answer, "error") {
@@ -84,22 +84,22 @@ func TestCopiesOnAFullDisk(t *testing.T) {
 	fs.SetSpace(64 << 20)
 	w := streamtest.Start(t, fs)
 	defer w.Stop()
-	w.Api("STREAM.CREATE.O", `{"name":"O","subjects":["o"],"storage":"memory"}`, nil)
-	w.Api("STREAM.CREATE.S", `{"name":"S","sources":[{"name":"O"}]}`, nil)
+	w.API("STREAM.CREATE.O", `{"name":"O","subjects":["o"],"storage":"memory"}`, nil)
+	w.API("STREAM.CREATE.S", `{"name":"S","sources":[{"name":"O"}]}`, nil)
 	leaveFree(t, fs, 7<<20)
 	published := uint64(0)
 	var err *jsapi.Error
 	w.Until("an error", func() bool {
 		w.Call("o", "x")
 		published++
-		err = w.Info("S").Sources[0].Error
+		err = w.StreamInfo("S").Sources[0].Error
 		return err != nil
 	})
-	if got := w.Info("S").State.Msgs; got == published || err.ErrCode != jsapi.ErrStorageResourcesExceeded.ErrCode {
+	if got := w.StreamInfo("S").State.Msgs; got == published || err.ErrCode != jsapi.ErrStorageResourcesExceeded.ErrCode {
 		t.Errorf("%d of %d messages are copied, and the error is %v", got, published, err)
 	}
 	leaveFree(t, fs, 20<<20)
-	w.Holds("S", published)
+	w.AwaitMessages("S", published)
 }
 
 // TestRefusingIsReported checks a full disk and a journal that has failed.
@@ -107,8 +107,8 @@ func TestRefusingIsReported(t *testing.T) {
 	fs, log := disk.NewMem(), &testkit.Log{}
 	fs.SetSpace(64 << 20)
 	w := streamtest.Start(t, fs, streamtest.LogTo(log))
-	w.Api("STREAM.CREATE.S", `{"name":"S","subjects":["s"]}`, nil)
-	w.Api("STREAM.CREATE.M", `{"name":"M","subjects":["m"],"storage":"memory"}`, nil)
+	w.API("STREAM.CREATE.S", `{"name":"S","subjects":["s"]}`, nil)
+	w.API("STREAM.CREATE.M", `{"name":"M","subjects":["m"],"storage":"memory"}`, nil)
 	expect := func(want string) {
 		t.Helper()
 		all, mine, memory := w.Engine.Health("", "", ""), w.Engine.Health("A", "S", ""), w.Engine.Health("A", "M", "")
@@ -158,7 +158,7 @@ func TestAFileSystemWithoutFolderSyncs(t *testing.T) {
 	})
 	w := streamtest.Start(t, fs, streamtest.LogTo(log))
 	defer w.Stop()
-	w.Api("STREAM.CREATE.S", `{"name":"S","subjects":["s"]}`, nil)
+	w.API("STREAM.CREATE.S", `{"name":"S","subjects":["s"]}`, nil)
 	if answer := w.Call("s", "x"); strings.Contains(answer, "error") {
 		t.Error(answer)
 	}
@@ -172,7 +172,7 @@ func TestAFolderThatVanishes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fs, log := disk.NewMem(), &testkit.Log{}
 		w := streamtest.Start(t, fs, streamtest.LogTo(log))
-		w.Api("STREAM.CREATE.S", `{"name":"S","subjects":["s"]}`, nil)
+		w.API("STREAM.CREATE.S", `{"name":"S","subjects":["s"]}`, nil)
 		fs.Script(func(op disk.Op, name string) error {
 			if op == disk.OpHeld {
 				return syscall.ENOENT

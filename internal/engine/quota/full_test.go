@@ -16,8 +16,8 @@ func TestAFullDiskTakesNoMessages(t *testing.T) {
 	fs.SetSpace(150 << 20)
 	w := streamtest.Start(t, fs)
 	defer w.Stop()
-	w.Api("STREAM.CREATE.S", `{"name":"S","subjects":["s.>"]}`, nil)
-	w.Api("STREAM.CREATE.M", `{"name":"M","subjects":["m.>"],"storage":"memory"}`, nil)
+	w.API("STREAM.CREATE.S", `{"name":"S","subjects":["s.>"]}`, nil)
+	w.API("STREAM.CREATE.M", `{"name":"M","subjects":["m.>"],"storage":"memory"}`, nil)
 	body, answer := strings.Repeat("x", 500_000), ""
 	for range 2000 {
 		if answer = w.Call("s.a", body); strings.Contains(answer, "error") {
@@ -36,6 +36,6 @@ func TestAFullDiskTakesNoMessages(t *testing.T) {
 	if got := w.Call("$JS.API.CONSUMER.MSG.NEXT.S.c", `{"no_wait":true}`); got != body {
 		t.Errorf("reading: %.200s", got)
 	}
-	w.Api("STREAM.PURGE.S", "", nil)
+	w.API("STREAM.PURGE.S", "", nil)
 	testkit.Eventually(t, "messages after the purge", func() bool { return !strings.Contains(w.Call("s.a", "x"), "error") })
 }

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"dunlin/internal/base/disk"
-	"dunlin/internal/engine/journal"
+	"dunlin/internal/engine/local"
 	"dunlin/internal/proto/jsapi"
 	"dunlin/internal/testkit/streamtest"
 )
@@ -24,32 +24,32 @@ func TestBackupAndRestore(t *testing.T) {
 				w := streamtest.Start(t, disk.NewMem())
 				defer w.Stop()
 				config := `{"name":"S","subjects":["s.*"],"max_msgs_per_subject":2,"allow_msg_ttl":true,"first_seq":100,"storage":"` + storage + `"}`
-				w.Api("STREAM.CREATE.S", config, nil)
-				w.Api("CONSUMER.CREATE.S.c", `{"stream_name":"S","config":{"durable_name":"c","ack_policy":"explicit","filter_subject":"s.1"}}`, nil)
+				w.API("STREAM.CREATE.S", config, nil)
+				w.API("CONSUMER.CREATE.S.c", `{"stream_name":"S","config":{"durable_name":"c","ack_policy":"explicit","filter_subject":"s.1"}}`, nil)
 				for n := range 300 {
 					w.Publish(fmt.Sprint("s.", n%100), fmt.Sprintf("Nats-Msg-Id: %d", n), fmt.Sprint("message ", n, strings.Repeat("x", n)))
 				}
-				replies := w.Take(1)
+				replies := w.Pull(1)
 				synctest.Wait()
-				before := w.Tell()
-				b := w.TakeBackup("chunks", always)
-				over := w.Listen("$JS.EVENT.ADVISORY.STREAM.SNAPSHOT_COMPLETE.S")
+				before := describeStream(w)
+				b := receiveBackup(w, "chunks", always)
+				over := subscribe(w, "$JS.EVENT.ADVISORY.STREAM.SNAPSHOT_COMPLETE.S")
 				var q jsapi.SnapshotResponse
-				w.Api("STREAM.SNAPSHOT.S", `{"deliver_subject":"chunks","chunk_size":1024,"window_size":2048}`, &q)
+				w.API("STREAM.SNAPSHOT.S", `{"deliver_subject":"chunks","chunk_size":1024,"window_size":2048}`, &q)
 				if q.State.Msgs != 200 || q.Config.Name != "S" {
 					t.Errorf("%+v", q)
 				}
-				if end := <-b.Ended; end != "NATS/1.0 204\r\n\r\n" || b.Chunks < 3 {
-					t.Errorf("%d chunks end with %q", b.Chunks, end)
+				if end := <-b.ended; end != "NATS/1.0 204\r\n\r\n" || b.chunks < 3 {
+					t.Errorf("%d chunks end with %q", b.chunks, end)
 				}
 				if done := <-over; strings.Contains(done, `"error"`) {
 					t.Error(done)
 				}
-				w.Api("STREAM.DELETE.S", "", nil)
-				if answer := w.Restore(config, b.Archive.String()); strings.Contains(answer, "error") {
+				w.API("STREAM.DELETE.S", "", nil)
+				if answer := restoreArchive(w, config, b.archive.String()); strings.Contains(answer, "error") {
 					t.Fatal(answer)
 				}
-				if after := w.Tell(); after != before {
+				if after := describeStream(w); after != before {
 					t.Errorf("the stream was\n%s\nand is\n%s", before, after)
 				}
 				if answer := w.Publish("s.1", "Nats-Msg-Id: 250", "again"); !strings.Contains(answer, `"duplicate": true`) {
@@ -59,7 +59,7 @@ func TestBackupAndRestore(t *testing.T) {
 					w.Call(reply, "+ACK") // for a message that the client received before
 				}
 				var c jsapi.ConsumerResponse
-				if w.Api("CONSUMER.INFO.S.c", "", &c); c.AckFloor.Consumer != 1 || c.NumPending != 1 {
+				if w.API("CONSUMER.INFO.S.c", "", &c); c.AckFloor.Consumer != 1 || c.NumPending != 1 {
 					t.Errorf("%+v", c.ConsumerInfo)
 				}
 			})
@@ -72,21 +72,21 @@ func TestBackupBreaksOff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := streamtest.Start(t, disk.NewMem())
 		defer w.Stop()
-		w.Api("STREAM.CREATE.S", `{"name":"S","subjects":["s.*"]}`, nil)
+		w.API("STREAM.CREATE.S", `{"name":"S","subjects":["s.*"]}`, nil)
 		for n := range 50 {
 			w.Call("s.a", fmt.Sprintf("%x", sha512.Sum512([]byte{byte(n)}))) // this does not compress well
 		}
-		over := w.Listen("$JS.EVENT.ADVISORY.STREAM.SNAPSHOT_COMPLETE.S")
-		b := w.TakeBackup("chunks", 1)
-		w.Api("STREAM.SNAPSHOT.S", `{"deliver_subject":"chunks","chunk_size":1024,"window_size":1024}`, nil)
-		if end := <-b.Ended; end != "NATS/1.0 408 No Flow Response\r\n\r\n" || b.Chunks != 2 {
-			t.Errorf("%d chunks end with %q", b.Chunks, end)
+		over := subscribe(w, "$JS.EVENT.ADVISORY.STREAM.SNAPSHOT_COMPLETE.S")
+		b := receiveBackup(w, "chunks", 1)
+		w.API("STREAM.SNAPSHOT.S", `{"deliver_subject":"chunks","chunk_size":1024,"window_size":1024}`, nil)
+		if end := <-b.ended; end != "NATS/1.0 408 No Flow Response\r\n\r\n" || b.chunks != 2 {
+			t.Errorf("%d chunks end with %q", b.chunks, end)
 		}
 		if done := <-over; !strings.Contains(done, `"error":"no flow response"`) {
 			t.Error(done)
 		}
 		begun := time.Now()
-		w.Api("STREAM.SNAPSHOT.S", `{"deliver_subject":"nobody","chunk_size":1024}`, nil)
+		w.API("STREAM.SNAPSHOT.S", `{"deliver_subject":"nobody","chunk_size":1024}`, nil)
 		if done := <-over; !strings.Contains(done, `"error":"no interest"`) || time.Since(begun) != 2*time.Second {
 			t.Error(done, time.Since(begun))
 		}
@@ -105,7 +105,7 @@ func TestRestoreOnThreeServers(t *testing.T) {
 	for _, config := range []string{`,"num_replicas":3`, `,"num_replicas":3,"storage":"memory"`, `,"num_replicas":1`, `,"num_replicas":1,"storage":"memory"`} {
 		t.Run(config, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				f := streamtest.NewFlock(t, journal.Options{})
+				f := streamtest.NewCluster(t)
 				answer, by := f.Request("$JS.API.STREAM.RESTORE.S", `{"config":`+fmt.Sprintf(asRecorded, config)+`,"state":{}}`)
 				_, subj, ok := strings.Cut(answer, `"deliver_subject":"`)
 				if !ok {
@@ -143,4 +143,49 @@ func TestRestoreOnThreeServers(t *testing.T) {
 			})
 		})
 	}
+}
+
+// subscribe collects the messages published to a subject.
+func subscribe(w *streamtest.Server, subj string) <-chan string {
+	c := make(chan string, 100)
+	w.Client.Subscribe(subj, "", func(m *local.Msg) { c <- string(m.Payload) })
+	return c
+}
+
+// backup is the archive that a client has received.
+type backup struct {
+	archive strings.Builder
+	chunks  int
+	ended   chan string // the header of the last message
+}
+
+// receiveBackup subscribes to the chunks, and confirms the given number of them.
+func receiveBackup(w *streamtest.Server, subj string, confirms int) *backup {
+	b := &backup{ended: make(chan string, 1)}
+	w.Client.Subscribe(subj, "", func(m *local.Msg) {
+		if len(m.Payload) == 0 {
+			b.ended <- string(m.Header)
+			return
+		}
+		b.archive.Write(m.Payload)
+		if b.chunks++; b.chunks <= confirms {
+			m.Respond(nil, nil)
+		}
+	})
+	return b
+}
+
+// describeStream returns everything that clients see of S and its consumer c.
+func describeStream(w *streamtest.Server) string {
+	var info jsapi.StreamInfoResponse
+	w.API("STREAM.INFO.S", `{"deleted_details":true}`, &info)
+	var all strings.Builder
+	fmt.Fprintf(&all, "%+v\n%+v\n", info.Config, info.State)
+	for seq := info.State.FirstSeq; seq <= info.State.LastSeq; seq++ {
+		all.WriteString(w.Call("$JS.API.STREAM.MSG.GET.S", fmt.Sprintf(`{"seq":%d}`, seq)) + "\n")
+	}
+	var c jsapi.ConsumerResponse
+	w.API("CONSUMER.INFO.S.c", "", &c)
+	fmt.Fprintf(&all, "%+v %d %d %d %d %d %d %d", c.Config, c.Delivered.Consumer, c.Delivered.Stream, c.AckFloor.Consumer, c.AckFloor.Stream, c.NumAckPending, c.NumRedelivered, c.NumPending)
+	return all.String()
 }

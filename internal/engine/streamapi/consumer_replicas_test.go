@@ -7,13 +7,12 @@ import (
 	"testing/synctest"
 
 	"dunlin/internal/base/disk"
-	"dunlin/internal/engine/journal"
 	"dunlin/internal/testkit/streamtest"
 )
 
 func TestConsumerReplicas(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := streamtest.NewFlock(t, journal.Options{})
+		f := streamtest.NewCluster(t)
 		defer f.KillAll()
 		const exceeds, mustMatch = `"err_code":10126`, `"err_code":10134`
 		reports := func(replicas int) string { return fmt.Sprintf(`"num_replicas":%d`, replicas) }
@@ -54,17 +53,17 @@ func TestConsumerReplicas(t *testing.T) {
 // TestRestoreWithFewerReplicas: the backup of a consumer with three replicas can be restored on a single server.
 func TestRestoreWithFewerReplicas(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := streamtest.NewFlock(t, journal.Options{})
+		f := streamtest.NewCluster(t)
 		defer f.KillAll()
 		f.Expect("$JS.API.STREAM.CREATE.S", `{"name":"S","num_replicas":3}`, `"did_create":true`)
 		_, leader := f.Expect("$JS.API.CONSUMER.CREATE.S.c", `{"stream_name":"S","config":{"durable_name":"c","num_replicas":3}}`, `"name":"c"`)
-		b := f.All()[leader].TakeBackup("chunks", always)
-		f.All()[leader].Api("STREAM.SNAPSHOT.S", `{"deliver_subject":"chunks"}`, nil)
-		<-b.Ended
+		b := receiveBackup(f.All()[leader], "chunks", always)
+		f.All()[leader].API("STREAM.SNAPSHOT.S", `{"deliver_subject":"chunks"}`, nil)
+		<-b.ended
 
 		w := streamtest.Start(t, disk.NewMem())
 		defer w.Stop()
-		if answer := w.Restore(`{"name":"S"}`, b.Archive.String()); strings.Contains(answer, `"error"`) {
+		if answer := restoreArchive(w, `{"name":"S"}`, b.archive.String()); strings.Contains(answer, `"error"`) {
 			t.Fatal(answer)
 		}
 		if info := w.Call("$JS.API.CONSUMER.INFO.S.c", ""); !strings.Contains(info, `"num_replicas":1`) {

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
@@ -37,16 +38,16 @@ func TestRestore(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := streamtest.Start(t, disk.NewMem())
 				name, _, _ = strings.Cut(name, " ")
-				answer := w.Restore(fmt.Sprintf(asRecorded, `,"storage":"`+storage+`"`), recorded(t, name))
+				answer := restoreArchive(w, fmt.Sprintf(asRecorded, `,"storage":"`+storage+`"`), recorded(t, name))
 				if !strings.Contains(answer, `"type":"io.nats.jetstream.api.v1.stream_create_response","config":{"name":"S"`) {
 					t.Fatal(answer)
 				}
-				w.IsAsRecorded()
+				checkAsRecorded(w)
 				if storage == "file" {
-					fs := w.Fs.Restart(1)
+					fs := w.FS.Restart(1)
 					w.Stop()
 					w = streamtest.Start(t, fs)
-					w.IsAsRecorded()
+					checkAsRecorded(w)
 				}
 				if answer := w.Call("s.a", "goes on"); answer != `{"stream":"S","seq":18}` {
 					t.Error(answer)
@@ -64,19 +65,19 @@ func TestRestore(t *testing.T) {
 // their data is moved there.
 func TestRestoreInCluster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := streamtest.Three(t)
+		f := streamtest.NewCluster(t)
 		archive, leaders := recorded(t, "current.s2"), map[string]bool{}
 		for name, more := range map[string]string{
 			"A": "", "B": "", "C": "", "MEMORY": `,"storage":"memory"`, "TWO": `,"num_replicas":2`, "THREE": `,"num_replicas":3`,
 		} {
 			var q jsapi.RestoreResponse
-			f.Api("STREAM.RESTORE."+name, fmt.Sprintf(`{"config":{"name":%q,"subjects":[%q],"allow_msg_ttl":true%s},"state":{}}`, name, strings.ToLower(name), more), &q)
+			f.API("STREAM.RESTORE."+name, fmt.Sprintf(`{"config":{"name":%q,"subjects":[%q],"allow_msg_ttl":true%s},"state":{}}`, name, strings.ToLower(name), more), &q)
 			f.Expect(q.DeliverSubject, archive, "")
 			f.Expect(q.DeliverSubject, "", `"messages":14,`)
 		}
 		time.Sleep(10 * time.Second)
 		for name, replicas := range map[string]int{"A": 1, "B": 1, "C": 1, "MEMORY": 1, "TWO": 2, "THREE": 3} {
-			c := f.Cluster(name)
+			c := f.ClusterInfo(name)
 			if len(c.Replicas)+1 != replicas {
 				t.Errorf("%s is on %s and %+v, not on %d servers", name, c.Leader, c.Replicas, replicas)
 			}
@@ -115,15 +116,15 @@ func TestRestoreOfNoUse(t *testing.T) {
 				if err := w.Engine.Enable(w.Account, &limits); err != nil {
 					t.Fatal(err)
 				}
-				over := w.Listen("$JS.EVENT.ADVISORY.STREAM.RESTORE_COMPLETE.S")
-				if answer := w.Restore(fmt.Sprintf(asRecorded, c.config), c.archive); !strings.Contains(answer, c.says) || !strings.Contains(answer, `"err_code":10062`) {
+				over := subscribe(w, "$JS.EVENT.ADVISORY.STREAM.RESTORE_COMPLETE.S")
+				if answer := restoreArchive(w, fmt.Sprintf(asRecorded, c.config), c.archive); !strings.Contains(answer, c.says) || !strings.Contains(answer, `"err_code":10062`) {
 					t.Error(answer)
 				}
-				w.Nothing()
+				checkNothingLeft(w)
 				if n := len(over); n != 1 {
 					t.Errorf("%d advisories", n)
 				}
-				w.Api("STREAM.CREATE.S", `{"name":"S"}`, nil)
+				w.API("STREAM.CREATE.S", `{"name":"S"}`, nil)
 			})
 		})
 	}
@@ -135,10 +136,10 @@ func TestRestoreBreaksOff(t *testing.T) {
 		t.Run(fault, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := streamtest.Start(t, disk.NewMem(), func(o *jetstream.Options) { o.SegmentBytes = 1 << 10 })
-				over := w.Listen("$JS.EVENT.ADVISORY.STREAM.RESTORE_COMPLETE.S")
+				over := subscribe(w, "$JS.EVENT.ADVISORY.STREAM.RESTORE_COMPLETE.S")
 				var q jsapi.RestoreResponse
 				config := fmt.Sprintf(asRecorded, "")
-				w.Api("STREAM.RESTORE.S", `{"config":`+config+`,"state":{}}`, &q)
+				w.API("STREAM.RESTORE.S", `{"config":`+config+`,"state":{}}`, &q)
 				archive := recorded(t, "current.s2")
 				w.Call(q.DeliverSubject, archive[:800])
 				switch fault {
@@ -148,11 +149,11 @@ func TestRestoreBreaksOff(t *testing.T) {
 						t.Errorf("%d advisories", len(over))
 					}
 				case "the machine":
-					fs := w.Fs.Restart(1)
+					fs := w.FS.Restart(1)
 					w.Stop()
 					w = streamtest.Start(t, fs)
 				case "the disk":
-					w.Fs.Script(func(op disk.Op, name string) error {
+					w.FS.Script(func(op disk.Op, name string) error {
 						if op == disk.OpCreate && strings.HasPrefix(name, "js/messages/") {
 							return errors.New("input/output error")
 						}
@@ -162,13 +163,13 @@ func TestRestoreBreaksOff(t *testing.T) {
 					if answer := w.Call(q.DeliverSubject, ""); !strings.Contains(answer, "restore failed: ") {
 						t.Error(answer)
 					}
-					w.Fs.Script(nil)
+					w.FS.Script(nil)
 				}
-				w.Nothing()
-				if answer := w.Restore(config, archive); strings.Contains(answer, "error") {
+				checkNothingLeft(w)
+				if answer := restoreArchive(w, config, archive); strings.Contains(answer, "error") {
 					t.Error(answer)
 				}
-				w.IsAsRecorded()
+				checkAsRecorded(w)
 				w.Stop()
 			})
 		})
@@ -180,7 +181,7 @@ func TestRestoreRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := streamtest.Start(t, disk.NewMem())
 		defer w.Stop()
-		w.Api("STREAM.CREATE.THERE", `{"name":"THERE","subjects":["there.>"]}`, nil)
+		w.API("STREAM.CREATE.THERE", `{"name":"THERE","subjects":["there.>"]}`, nil)
 		for _, c := range []struct{ stream, body, says string }{
 			{"S", "", "bad request"},
 			{"S", `{"config":{"name":"X"},"state":{}}`, "stream name in subject does not match request"},
@@ -195,4 +196,52 @@ func TestRestoreRefused(t *testing.T) {
 			}
 		}
 	})
+}
+
+// restoreArchive sends an archive in chunks, and returns the response to the last one.
+func restoreArchive(w *streamtest.Server, config, archive string) string {
+	w.T.Helper()
+	var q jsapi.RestoreResponse
+	w.API("STREAM.RESTORE.S", `{"config":`+config+`,"state":{}}`, &q)
+	for len(archive) > 0 {
+		n := min(len(archive), 500)
+		if answer := w.Call(q.DeliverSubject, archive[:n]); answer != "" {
+			w.T.Fatalf("a chunk is answered with %q", answer)
+		}
+		archive = archive[n:]
+	}
+	return w.Call(q.DeliverSubject, "")
+}
+
+// checkAsRecorded compares the stream with the original of the backups: 1, 3 and 17 were deleted, and the consumer has
+// received 2 to 8, of which 2, 4 and 6 are acknowledged.
+func checkAsRecorded(w *streamtest.Server) {
+	w.T.Helper()
+	var info jsapi.StreamInfoResponse
+	w.API("STREAM.INFO.S", `{"deleted_details":true}`, &info)
+	if s := info.State; s.Msgs != 14 || s.FirstSeq != 2 || s.LastSeq != 17 || fmt.Sprint(s.Deleted) != "[3 17]" || s.Consumers != 1 || s.NumSubjects != 3 {
+		w.T.Errorf("%+v", s)
+	}
+	var got jsapi.MsgGetResponse
+	w.API("STREAM.MSG.GET.S", `{"seq":10}`, &got)
+	if m := got.Message; m.Subject != "s.a" || string(m.Header) != "NATS/1.0\r\nK: v\r\n\r\n" || string(m.Data) != "a10" || m.Time.Year() != 2026 {
+		w.T.Errorf("%+v", m)
+	}
+	var c jsapi.ConsumerResponse
+	w.API("CONSUMER.INFO.S.work", "", &c)
+	if c.Delivered.Consumer != 7 || c.Delivered.Stream != 8 || c.AckFloor.Consumer != 2 || c.AckFloor.Stream != 4 || c.NumAckPending != 3 || c.NumRedelivered != 1 || c.NumPending != 8 {
+		w.T.Errorf("%+v", c.ConsumerInfo)
+	}
+}
+
+// checkNothingLeft checks that a failed restore has left nothing behind.
+func checkNothingLeft(w *streamtest.Server) {
+	w.T.Helper()
+	synctest.Wait()
+	if names := w.Call("$JS.API.STREAM.NAMES", ""); !strings.Contains(names, `"streams":null`) {
+		w.T.Error(names)
+	}
+	if left, err := w.FS.List("js/messages"); err != nil && !errors.Is(err, fs.ErrNotExist) || len(left) > 0 {
+		w.T.Errorf("directories of streams are left: %v %v", left, err)
+	}
 }

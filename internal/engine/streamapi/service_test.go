@@ -8,7 +8,9 @@ import (
 	"time"
 
 	"dunlin/internal/base/disk"
+	"dunlin/internal/core/account"
 	"dunlin/internal/engine/jetstream"
+	"dunlin/internal/engine/local"
 	"dunlin/internal/testkit/streamtest"
 )
 
@@ -17,8 +19,8 @@ func TestOperatorHearsOfAFullDisk(t *testing.T) {
 	fs.SetSpace(150 << 20)
 	w := streamtest.Start(t, fs, func(o *jetstream.Options) { o.ID = "NID" })
 	defer w.Stop()
-	heard := w.Operator("$JS.EVENT.ADVISORY.SERVER.OUT_OF_STORAGE")
-	w.Api("STREAM.CREATE.S", `{"name":"S","subjects":["s.>"]}`, nil)
+	heard := subscribeSystem(w, "$JS.EVENT.ADVISORY.SERVER.OUT_OF_STORAGE")
+	w.API("STREAM.CREATE.S", `{"name":"S","subjects":["s.>"]}`, nil)
 	body := strings.Repeat("x", 500_000)
 	for range 2000 {
 		if strings.Contains(w.Call("s.a", body), "error") {
@@ -37,8 +39,8 @@ func TestRequestsThatWait(t *testing.T) {
 		fs := disk.NewMem()
 		w := streamtest.Start(t, fs, func(o *jetstream.Options) { o.Requests = 3 })
 		defer w.Stop()
-		heard := w.Operator("$JS.EVENT.ADVISORY.API.LIMIT_REACHED")
-		w.Api("STREAM.CREATE.S", `{"name":"S","subjects":["s.>"]}`, nil)
+		heard := subscribeSystem(w, "$JS.EVENT.ADVISORY.API.LIMIT_REACHED")
+		w.API("STREAM.CREATE.S", `{"name":"S","subjects":["s.>"]}`, nil)
 		fs.Script(func(op disk.Op, _ string) error {
 			if op == disk.OpSync {
 				time.Sleep(time.Second)
@@ -62,4 +64,18 @@ func TestRequestsThatWait(t *testing.T) {
 			t.Errorf("the event is %s", got)
 		}
 	})
+}
+
+// subscribeSystem subscribes to a subject in the system account.
+func subscribeSystem(w *streamtest.Server, subject string) <-chan string {
+	w.T.Helper()
+	acc := account.New("$SYS")
+	acc.IsSystem = true
+	if err := w.Engine.Enable(acc, nil); err != nil {
+		w.T.Fatal(err)
+	}
+	client, heard := local.New(acc, w.Tasks, "", 2), make(chan string, 100)
+	w.T.Cleanup(client.Close)
+	client.Subscribe(subject, "", func(m *local.Msg) { heard <- string(m.Payload) })
+	return heard
 }

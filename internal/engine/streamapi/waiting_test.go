@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"dunlin/internal/engine/consensus"
-	"dunlin/internal/engine/journal"
 	"dunlin/internal/engine/local"
 	"dunlin/internal/proto/sysapi"
 	"dunlin/internal/testkit/short"
@@ -20,7 +19,7 @@ import (
 // out.
 func TestNoLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := streamtest.Three(t)
+		f := streamtest.NewCluster(t)
 		f.Create(`{"name":"S","subjects":["s"],"num_replicas":3}`)
 		f.Create(`{"name":"ONE","subjects":["one"]}`)
 		time.Sleep(time.Second)
@@ -31,14 +30,14 @@ func TestNoLeader(t *testing.T) {
 				t.Errorf("%s after %s: %s, want %s", subject, time.Since(asked), answer, want)
 			}
 		}
-		has := consensus.Node(f.Cluster("ONE").Leader[1] - '0')
+		has := consensus.Node(f.ClusterInfo("ONE").Leader[1] - '0')
 		fs := f.Kill(has)
 		time.Sleep(5 * time.Second)
 		for _, w := range f.All() {
 			ask(w, "STREAM.INFO.ONE", `"err_code":10118,"description":"stream is offline"`)
 		}
 		asked := time.Now()
-		f.Refuses("STREAM.LIST", "", `"missing":["ONE"],"offline":{"ONE":"stream is offline"}`)
+		f.ExpectError("STREAM.LIST", "", `"missing":["ONE"],"offline":{"ONE":"stream is offline"}`)
 		if time.Since(asked) > time.Second {
 			t.Errorf("a list waits %s for a server that is away", time.Since(asked))
 		}
@@ -66,10 +65,10 @@ func TestNoLeader(t *testing.T) {
 // TestCallsWaitForALeader: a call that arrives while there is no leader is executed as soon as there is one.
 func TestCallsWaitForALeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := streamtest.Three(t)
+		f := streamtest.NewCluster(t)
 		f.Create(`{"name":"S","subjects":["s"],"num_replicas":3}`)
 		time.Sleep(time.Second)
-		f.Kill(consensus.Node(f.Cluster("S").Leader[1] - '0'))
+		f.Kill(consensus.Node(f.ClusterInfo("S").Leader[1] - '0'))
 		for self, w := range f.All() {
 			if answer := w.Call("$JS.API.STREAM.INFO.S", ""); !strings.Contains(answer, `"num_replicas":3`) {
 				t.Errorf("server %d: %s", self, answer)
@@ -81,9 +80,9 @@ func TestCallsWaitForALeader(t *testing.T) {
 // TestMajorityGoesDuringACall: a call that needs a majority is soon refused, and does not delay others.
 func TestMajorityGoesDuringACall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := streamtest.Three(t)
+		f := streamtest.NewCluster(t)
 		f.Create(`{"name":"ONE","subjects":["one"]}`)
-		left := f.Decider().Servers
+		left := f.MetaLeader().Servers
 		for self := range f.All() {
 			if left[self] == nil {
 				f.Mu.Lock()
@@ -111,7 +110,7 @@ func TestMajorityGoesDuringACall(t *testing.T) {
 // old one. The new one is updated, and no server responds for the old one.
 func TestUpdateAfterNewStream(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := streamtest.Three(t)
+		f := streamtest.NewCluster(t)
 		for n := range 20 {
 			f.Create(`{"name":"S","subjects":["s"]}`)
 			update := fmt.Sprintf(`{"name":"S","subjects":["s"],"description":"%d"}`, n)
@@ -129,7 +128,7 @@ func TestUpdateAfterNewStream(t *testing.T) {
 // response.
 func TestInfoDuringHandOver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := streamtest.NewFlock(t, journal.Options{})
+		f := streamtest.NewCluster(t)
 		t.Cleanup(f.KillAll)
 		f.Create(`{"name":"S","subjects":["s"],"num_replicas":3}`)
 		f.Mu.Lock()
@@ -164,9 +163,9 @@ func TestInfoDuringHandOver(t *testing.T) {
 // there is a route, and refused if that takes too long.
 func TestLeaderBeforeItsRoute(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := streamtest.Three(t)
+		f := streamtest.NewCluster(t)
 		time.Sleep(5 * time.Second)
-		f.Apart.Store(true)
+		f.NoInterest.Store(true)
 		refused := 0
 		for _, w := range f.All() {
 			var sent atomic.Int64
@@ -174,13 +173,13 @@ func TestLeaderBeforeItsRoute(t *testing.T) {
 			asked := time.Now()
 			if strings.Contains(w.Call("$JS.API.STREAM.NAMES", ""), `"err_code":10008`) { // otherwise it is the leader
 				refused++
-				time.AfterFunc(time.Second, func() { f.Apart.Store(false) })
+				time.AfterFunc(time.Second, func() { f.NoInterest.Store(false) })
 				w.Client.Request("$JS.API.STREAM.NAMES", "reply", nil, nil)
 				time.Sleep(1500 * time.Millisecond)
 				if sent.Load() != 3 {
 					t.Errorf("one call was refused after %s, and the other sent %d times instead of twice", time.Since(asked), sent.Load()-1)
 				}
-				f.Apart.Store(true)
+				f.NoInterest.Store(true)
 			}
 		}
 		if refused != 2 {
