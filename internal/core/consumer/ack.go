@@ -32,7 +32,7 @@ func (d *Dispatch) Ack(now int64, of jsapi.Delivery, ack jsapi.Ack, out Outlet) 
 		if e != nil {
 			out.Note(Event{Kind: Terminated, Delivery: of, Text: string(ack.Rest)})
 		}
-		if e == nil || e.stage != burying && !d.bury(now, e, jsapi.DeadTerminated, out) {
+		if e == nil || e.stage != burying && !d.publishDeadLetter(now, e, jsapi.DeadTerminated, out) {
 			d.done(of.StreamSeq, e)
 		}
 	case jsapi.AckAgain:

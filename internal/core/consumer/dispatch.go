@@ -229,12 +229,12 @@ func (d *Dispatch) Run(now int64, m Messages, out Outlet) (next int64) {
 // deliverAgain queues a message whose time is up for redelivery, or gives it up.
 func (d *Dispatch) deliverAgain(now int64, e *entry, out Outlet) {
 	if e.stage == burying {
-		d.buryOnceMore(now, e, out)
+		d.retryDeadLetter(now, e, out)
 		return
 	}
 	if most := d.config.MaxDeliver; most > 0 && int(e.count) >= most {
 		out.Note(Event{Kind: Exhausted, Delivery: jsapi.Delivery{StreamSeq: e.seq, Count: uint64(e.count)}})
-		if !d.bury(now, e, jsapi.DeadExhausted, out) {
+		if !d.publishDeadLetter(now, e, jsapi.DeadExhausted, out) {
 			d.giveUp(e)
 		}
 		return

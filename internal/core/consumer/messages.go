@@ -52,7 +52,7 @@ const (
 	Refused                     // a negative acknowledgement
 	Terminated                  // by a client, with Text as its reason
 	Exhausted                   // delivered as often as allowed, but not acknowledged
-	DeadLetter                  // to be published, with Text as the reason: see Dispatch.Buried
+	DeadLetter                  // to be published, with Text as the reason: see Dispatch.ConfirmDeadLetter
 	Pinned                      // Text is the id of the client's pin
 	Unpinned                    // Text is the reason
 	Inactive                    // the consumer was unused for too long: delete it

@@ -58,7 +58,7 @@ func (p *Partition) confirmDeadLetter(m *local.Msg) {
 			return
 		}
 		if c := p.leader.consumer(tokens[len(tokens)-1]); c != nil && c.dispatch != nil {
-			c.dispatch.Buried(seq)
+			c.dispatch.ConfirmDeadLetter(seq)
 			p.leader.markChanged(c)
 			c.wake()
 		}

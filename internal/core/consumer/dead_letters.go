@@ -9,25 +9,24 @@ import (
 // When a message will not be delivered to any client again, a consumer with dead letters publishes it as one first. It
 // stays in flight until the letter is stored: after a crash before that, it is delivered and published again.
 const (
-	buryAgain = 5 * time.Second
-	buryMax   = 3 // after that many attempts, nobody wants the letter
+	deadLetterRetry = 5 * time.Second
+	deadLetterTries = 3 // after that many attempts, assume that no stream stores the dead letter
 )
 
-// bury publishes a message that has had its last delivery as a dead letter. It returns false if there is nothing more
-// to publish.
-func (d *Dispatch) bury(now int64, e *entry, reason string, out Outlet) bool {
-	if d.config.DeadLetter(d.stream) == "" || e.letters == buryMax {
+// publishDeadLetter publishes a message after its last delivery. It returns false if there is nothing more to publish.
+func (d *Dispatch) publishDeadLetter(now int64, e *entry, reason string, out Outlet) bool {
+	if d.config.DeadLetter(d.stream) == "" || e.letters == deadLetterTries {
 		return false
 	}
 	e.letters++
-	e.stage, e.due, e.terminated = burying, jsapi.Later(now, buryAgain), reason == jsapi.DeadTerminated
+	e.stage, e.due, e.terminated = burying, jsapi.Later(now, deadLetterRetry), reason == jsapi.DeadTerminated
 	d.flight.watch(e.due)
 	out.Note(Event{Kind: DeadLetter, Delivery: jsapi.Delivery{StreamSeq: e.seq, Count: uint64(e.count)}, Text: reason})
 	return true
 }
 
-// Buried reports that the dead letter of a message is stored.
-func (d *Dispatch) Buried(seq uint64) {
+// ConfirmDeadLetter reports that the dead letter of a message is stored.
+func (d *Dispatch) ConfirmDeadLetter(seq uint64) {
 	if e := d.flight.find(seq); e != nil && e.stage == burying {
 		d.end(e)
 	}
@@ -42,13 +41,13 @@ func (d *Dispatch) end(e *entry) {
 	}
 }
 
-// buryOnceMore publishes a dead letter again that was never confirmed.
-func (d *Dispatch) buryOnceMore(now int64, e *entry, out Outlet) {
+// retryDeadLetter publishes a dead letter again that was never confirmed.
+func (d *Dispatch) retryDeadLetter(now int64, e *entry, out Outlet) {
 	reason := jsapi.DeadExhausted
 	if e.terminated {
 		reason = jsapi.DeadTerminated
 	}
-	if !d.bury(now, e, reason, out) {
+	if !d.publishDeadLetter(now, e, reason, out) {
 		d.end(e)
 	}
 }
