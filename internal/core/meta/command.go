@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"dunlin/internal/base/raftid"
+	"dunlin/internal/proto/jsapi"
 )
 
 // Command changes the roster. Apart from the ticket and similar fields, exactly one field is set.
@@ -14,9 +15,8 @@ type Command struct {
 	Group raftid.Group `json:"group,omitempty"`
 	// After is the last order that the server knew when it gave this one, 0 if unknown.
 	After uint64 `json:"after,omitempty"`
-	// Former describes the removed servers, so that a new server with the same name knows which replicas it replaces.
-	// No order depends on it, because earlier versions do not keep it.
-	Former []*Server `json:"former,omitempty"`
+	// Budget is for the leader, which checks Stream against it before it appends the command. Apply ignores it.
+	Budget *Budget `json:"budget,omitempty"`
 	// Version is what all servers support from now on.
 	Version int `json:"level,omitempty"`
 	// Server is new, or has changed.
@@ -33,6 +33,8 @@ type Command struct {
 	Import *Import `json:"bring,omitempty"`
 	// Join is the group that this one will become part of.
 	Join raftid.Group `json:"join,omitempty"`
+	// Refused takes the place of a command that did not fit its budget. It changes nothing, in any version.
+	Refused *jsapi.Error `json:"refused,omitempty"`
 }
 
 // Import are existing streams with their servers: those of another group, or of a server that was on its own. The same

@@ -95,6 +95,8 @@ func (st *State) Apply(at uint64, cmd *Command) (touched []raftid.Group, err err
 	switch {
 	case st.Version > 0 && cmd.After > 0 && at > cmd.After+lateMax:
 		return nil, errLate
+	case cmd.Refused != nil:
+		return nil, cmd.Refused
 	case cmd.Version != 0:
 		st.Version = max(st.Version, cmd.Version)
 	case cmd.Join != 0:

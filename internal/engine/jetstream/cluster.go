@@ -9,6 +9,7 @@ import (
 	"dunlin/internal/engine/metagroup"
 	"dunlin/internal/engine/partition"
 	"dunlin/internal/engine/peerrpc"
+	"dunlin/internal/proto/jsapi"
 )
 
 // joinCluster makes the engine decide together with other servers.
@@ -32,6 +33,9 @@ func (e *Engine) joinCluster() error {
 	e.env.Join(n, m)
 	e.api.Join(m)
 	peerrpc.Serve(n, "behind", e.behind)
+	stored := &storedExchange{env: e.env, sent: map[consensus.Node]storedReport{}, received: map[consensus.Node]storedReport{}}
+	peerrpc.Serve(n, "stored", stored.receive)
+	e.tasks.Go("stored bytes", stored.run)
 	e.tasks.Go("rebalance", (&rebalancer{Engine: e, since: map[consensus.Node]time.Time{}, transfers: map[*partition.Partition]leaderTransfer{}}).run)
 	return m.Start(n)
 }
@@ -49,7 +53,8 @@ func (e *Engine) Down(node consensus.Node) { e.env.Net.Groups.Down(node) }
 func (e *Engine) Self() peerrpc.Peer {
 	p := e.member.Describe()
 	p.Streams = e.env.Count()
-	p.Free, p.FreeMemory = e.unreserved()
+	p.Capacity, p.MemoryCapacity = e.env.Quota.Capacity(jsapi.FileStorage), e.env.Quota.Capacity(jsapi.MemoryStorage)
+	p.Free, p.FreeMemory = e.unreserved(jsapi.FileStorage), e.unreserved(jsapi.MemoryStorage)
 	return p
 }
 

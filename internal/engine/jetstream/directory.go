@@ -4,7 +4,6 @@ import (
 	"errors"
 	"math"
 
-	"dunlin/internal/core/account"
 	"dunlin/internal/core/meta"
 	"dunlin/internal/engine/consensus"
 	"dunlin/internal/engine/journal"
@@ -21,6 +20,14 @@ func (e *Engine) directory() streamapi.Directory {
 		return clustered{staging{e}, g}
 	}
 	return standalone{staging{e}}
+}
+
+// checkAccount returns an error if a new or changed stream would exceed the limits of its account.
+func checkAccount(dir streamapi.Directory, t *partition.Tenant, next *meta.Assignment) *jsapi.Error {
+	if next.Config.MaxBytes <= 0 {
+		return nil // jsapi has checked the number of streams
+	}
+	return meta.NewBudget(t.Limits(), next.Config).Check(next, dir.List(next.Account))
 }
 
 // staging keeps streams that are being restored, which no directory lists yet.
@@ -74,10 +81,43 @@ func (s standalone) Latest(p *partition.Partition) *meta.Assignment {
 }
 
 func (s standalone) Place(t *partition.Tenant, a *meta.Assignment, _ string, _ bool) *jsapi.Error {
-	return s.reserve(t, a.Config, nil)
+	if s.env.Quota.Capacity(a.Config.Storage) == 0 {
+		return jsapi.ErrExceeded(a.Config.Storage)
+	}
+	return s.checkRoom(t, a, 0)
+}
+
+// checkRoom returns an error if a stream does not fit its account or the server. before is what it has reserved so far.
+func (s standalone) checkRoom(t *partition.Tenant, next *meta.Assignment, before int64) *jsapi.Error {
+	kind := next.Config.Storage
+	if more := next.Reserved(kind) - before; more > 0 && more > s.unreserved(kind) {
+		return jsapi.ErrExceeded(kind)
+	}
+	return checkAccount(s, t, next)
+}
+
+// unreserved is how much streams may still reserve on this server.
+func (e *Engine) unreserved(kind jsapi.Storage) int64 {
+	left := e.env.Quota.Capacity(kind)
+	if left == math.MaxInt64 {
+		return left
+	}
+	for _, p := range e.env.Select(func(p *partition.Partition) bool {
+		return p.Assignment().Reserved(kind) > 0 && !p.Tenant.Closing.Load()
+	}) {
+		left = max(0, left-p.Assignment().Reserved(kind))
+	}
+	return left
 }
 
 func (s standalone) Create(t *partition.Tenant, a *meta.Assignment, from *replica.Restoration) error {
+	if a.Config.MaxBytes > 0 {
+		s.reserving.Lock()
+		defer s.reserving.Unlock()
+		if err := s.checkRoom(t, a, 0); err != nil { // another account may have been faster
+			return err
+		}
+	}
 	if err := s.catalog.Put(a); err != nil {
 		return err
 	}
@@ -93,11 +133,16 @@ func (s standalone) Create(t *partition.Tenant, a *meta.Assignment, from *replic
 }
 
 func (s standalone) Update(p *partition.Partition, old *meta.Assignment, config *jsapi.StreamConfig) (*meta.Assignment, error) {
-	if err := s.reserve(p.Tenant, config, old.Config); err != nil {
-		return nil, err
-	}
 	next := *old
 	next.Config = config
+	before := old.Reserved(config.Storage)
+	if config.MaxBytes > before {
+		s.reserving.Lock()
+		defer s.reserving.Unlock()
+	}
+	if err := s.checkRoom(p.Tenant, &next, before); err != nil {
+		return nil, err
+	}
 	if err := s.catalog.Put(&next); err != nil {
 		return nil, err
 	}
@@ -140,7 +185,10 @@ func (c clustered) Latest(p *partition.Partition) *meta.Assignment { return c.g.
 
 func (c clustered) Delete(a *meta.Assignment) error { return c.g.DeleteStream(a) }
 
-func (c clustered) Place(_ *partition.Tenant, a *meta.Assignment, near string, restored bool) *jsapi.Error {
+func (c clustered) Place(t *partition.Tenant, a *meta.Assignment, near string, restored bool) *jsapi.Error {
+	if err := checkAccount(c, t, a); err != nil {
+		return err
+	}
 	if restored {
 		return c.g.Placer.PlaceRestored(a, near)
 	}
@@ -148,14 +196,20 @@ func (c clustered) Place(_ *partition.Tenant, a *meta.Assignment, near string, r
 }
 
 func (c clustered) Create(_ *partition.Tenant, a *meta.Assignment, _ *replica.Restoration) error {
-	return c.g.Propose(c.tasks.Context(), &meta.Command{Stream: a})
+	return c.g.PutStream(a)
 }
 
 func (c clustered) Update(p *partition.Partition, old *meta.Assignment, config *jsapi.StreamConfig) (*meta.Assignment, error) {
 	checked, logged := string(jsapi.Encode(old.Config)), p.LoggedRevision()
+	if config.MaxBytes > 0 && (config.MaxBytes > old.Config.MaxBytes || config.Replicas != old.Config.Replicas) {
+		c.g.CatchUp(c.tasks.Context()) // a stream that was just deleted must not count; without a leader, Revise fails
+	}
 	next, err := c.g.Revise(old, func(old *meta.Assignment) (*meta.Assignment, *jsapi.Error) {
 		if string(jsapi.Encode(old.Config)) != checked { // another client has changed the configuration in the meantime
 			return nil, jsapi.ErrStreamUpdate.With(meta.ErrRevision)
+		}
+		if err := checkAccount(c, p.Tenant, &meta.Assignment{ID: old.ID, Account: old.Account, Config: config}); err != nil {
+			return nil, err
 		}
 		return c.g.Placer.Relocate(old, config)
 	})
@@ -168,56 +222,4 @@ func (c clustered) Update(p *partition.Partition, old *meta.Assignment, config *
 // neverJoins is for a replica that will only belong to a group once it is restored.
 func neverJoins(journal.Position, consensus.Members, replica.Owner) (replica.Log, error) {
 	return nil, errors.New("the stream is still being restored")
-}
-
-// reserve checks that the space that a configuration reserves is available, to the account and on the server. old is
-// the previous configuration, nil for a new stream.
-func (e *Engine) reserve(t *partition.Tenant, config, old *jsapi.StreamConfig) *jsapi.Error {
-	limits, tier, server := t.Limits(), "", e.env.Quota.Limits()
-	if limits != nil && len(limits.Tiers) > 0 {
-		limits, tier = limits.For(config.Replicas), jsapi.TierOf(config.Replicas)
-		if old != nil && jsapi.TierOf(old.Replicas) != tier {
-			old = &jsapi.StreamConfig{} // all of it is new in this tier
-		}
-	}
-	more := max(0, config.MaxBytes)
-	switch {
-	case old != nil:
-		more -= max(0, old.MaxBytes)
-	case config.Storage == jsapi.MemoryStorage && server.MaxMemory == account.Nothing:
-		return jsapi.ErrMemoryResourcesExceeded
-	case config.Storage == jsapi.FileStorage && server.MaxStorage == account.Nothing:
-		return jsapi.ErrStorageResourcesExceeded
-	}
-	if more <= 0 {
-		return nil
-	}
-	mine, all := t.UsageOf(tier), e.env.Reserved()
-	if config.Storage == jsapi.MemoryStorage {
-		if limits.MaxMemory >= 0 && int64(mine.ReservedMemory)+more > limits.MaxMemory ||
-			server.MaxMemory > 0 && int64(all.ReservedMemory)+more > server.MaxMemory {
-			return jsapi.ErrMemoryResourcesExceeded
-		}
-		return nil
-	}
-	most := e.env.Quota.MaxStorage()
-	if limits.MaxStorage >= 0 && int64(mine.ReservedStorage)+more > limits.MaxStorage || most > 0 && int64(all.ReservedStorage)+more > most {
-		return jsapi.ErrStorageResourcesExceeded
-	}
-	return nil
-}
-
-// unreserved is how much streams may still reserve on this server, in files and in memory.
-func (e *Engine) unreserved() (files, memory int64) {
-	all := e.env.Reserved()
-	left := func(most int64, taken uint64) int64 {
-		switch most {
-		case account.Nothing:
-			return 0
-		case 0:
-			return math.MaxInt64
-		}
-		return max(0, most-int64(taken))
-	}
-	return left(e.env.Quota.MaxStorage(), all.ReservedStorage), left(e.env.Quota.Limits().MaxMemory, all.ReservedMemory)
 }

@@ -81,13 +81,14 @@ type Engine struct {
 	api     *streamapi.API
 	member  *metagroup.Member // nil outside a cluster
 
-	changing longLock // held while accounts or the metadata open and close partitions
+	changing  longLock // held while accounts or the metadata open and close partitions
+	reserving longLock // held outside a cluster while a stream reserves space
 }
 
 // Open opens the directory and finds out which streams exist. Accounts get theirs when they are enabled.
 func Open(o Options) (*Engine, error) {
 	o.FS = disk.Tolerant(o.FS, func(text string) { o.Log.Warn(text) })
-	e := &Engine{o: o, changing: make(longLock, 1), log: o.Log, tasks: o.Tasks.Child("jetstream")}
+	e := &Engine{o: o, changing: make(longLock, 1), reserving: make(longLock, 1), log: o.Log, tasks: o.Tasks.Child("jetstream")}
 	if err := o.FS.MakeDir(o.Dir); err != nil {
 		return nil, fmt.Errorf("cannot create their folder: %w; set store_dir (-sd) to a folder that the server can write to", err)
 	}

@@ -253,6 +253,14 @@ func (rc *reconciler) Joined(g *metagroup.Group, tasks *task.Group) {
 	})
 }
 
+// Limits implements metagroup.Host.
+func (rc *reconciler) Limits(account string) *jsapi.AccountLimits {
+	if t := rc.env.Tenant(account); t != nil {
+		return t.Limits()
+	}
+	return nil
+}
+
 // maintain gives the groups of streams the members that the metadata specifies, and registers this server's own streams.
 func (rc *reconciler) maintain(ctx context.Context, g *metagroup.Group) {
 	advisedTerm, unknown := uint64(0), time.Now()

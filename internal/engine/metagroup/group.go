@@ -39,6 +39,8 @@ type Group struct {
 	version       atomic.Int64 // the roster's level, for goroutines that must not wait for mu
 	caughtUp      atomic.Bool  // see learned
 
+	admitting sync.Mutex // held while the leader checks a command and appends it
+
 	saving   sync.Mutex // held while the file is written
 	replaced bool       // guarded by saving: the server belongs to another group
 
@@ -49,6 +51,7 @@ type Group struct {
 	members      consensus.Members
 	changed      bool // since the file was last written
 	waiting      map[uint64]chan error
+	appended     []appended          // the leader has appended these streams to the log, but may not have applied them
 	dirty        map[journal.ID]bool // streams that reconcile has to check
 
 	failed    error
@@ -107,6 +110,9 @@ func (g *Group) join() error {
 
 // Leads implements consensus.Owner.
 func (g *Group) Leads(term uint64) {
+	g.mu.Lock()
+	g.appended = nil
+	g.mu.Unlock()
 	g.ledSince.Store(time.Now().UnixNano())
 	g.leads.Store(term > 0)
 }

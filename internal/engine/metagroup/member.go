@@ -17,14 +17,15 @@ import (
 	"dunlin/internal/engine/journal"
 	"dunlin/internal/engine/peerrpc"
 	"dunlin/internal/engine/quota"
+	"dunlin/internal/proto/jsapi"
 )
 
 // Host is the server of a member. It carries out what the meta group decides.
 type Host interface {
 	// Locker keeps Reconcile from changing anything, for as long as the member changes its group.
 	sync.Locker
-	// Self describes the server, including its free space.
-	Self() peerrpc.Peer
+	// Limits returns the limits of an account, or nil.
+	Limits(account string) *jsapi.AccountLimits
 	// Joined is called when the server has become a member of a group. tasks end when it leaves.
 	Joined(g *Group, tasks *task.Group)
 	// Reconcile makes the server's replica of a stream match the metadata. After an error it is called again.

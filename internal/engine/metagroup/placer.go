@@ -77,9 +77,9 @@ func (pl *Placer) PlaceNew(a *meta.Assignment, near string) (err *jsapi.Error) {
 // have taken their place. leave are servers that the stream has to leave.
 func (pl *Placer) chooseReplicas(next, old *meta.Assignment, leave ...consensus.Node) *jsapi.Error {
 	self := pl.g.net.Self
-	if most := pl.g.member.Quota.Limits().Replicated; most > 0 && max(1, old.Config.Replicas) < min(2, next.Config.Replicas) {
-		count := pl.countReplicated() // the server that has it may then have one more
-		if slices.ContainsFunc(old.Replicas, func(c meta.ReplicaRef) bool { return count[c.Server] >= most }) {
+	if limit := pl.g.member.Quota.Limits().Replicated; limit > 0 && max(1, old.Config.Replicas) < min(2, next.Config.Replicas) {
+		loads := pl.loads(old.Config.Storage) // the server that has it may then have one more
+		if slices.ContainsFunc(old.Replicas, func(c meta.ReplicaRef) bool { return loads[c.Server].Replicated >= limit }) {
 			return jsapi.ErrInsufficientResources
 		}
 	}
@@ -87,7 +87,7 @@ func (pl *Placer) chooseReplicas(next, old *meta.Assignment, leave ...consensus.
 	slices.SortStableFunc(have, func(a, b meta.ReplicaRef) int {
 		return cmp.Compare(whether(a.Server != self), whether(b.Server != self))
 	})
-	chosen, err := pl.place(next.Config, have, max(0, old.Config.MaxBytes), leave...)
+	chosen, err := pl.placeNear(pl.g.net.ClusterName(), next.Config, have, max(0, old.Config.MaxBytes), leave...)
 	if err != nil {
 		return err
 	}
@@ -117,12 +117,8 @@ func (pl *Placer) chooseReplicas(next, old *meta.Assignment, leave ...consensus.
 	return nil
 }
 
-// place chooses the servers for the replicas of a stream. have are the existing replicas, the leader's first.
-func (pl *Placer) place(config *jsapi.StreamConfig, have []meta.ReplicaRef, reserved int64, leave ...consensus.Node) ([]meta.ReplicaRef, *jsapi.Error) {
-	return pl.placeNear(pl.g.net.ClusterName(), config, have, reserved, leave...)
-}
-
-// placeNear is place for a stream that belongs in a certain cluster, unless its configuration names another one.
+// placeNear chooses the servers for the replicas of a stream, in the given cluster unless its configuration names
+// another one. have are the existing replicas, the leader's first, each of which has reserved bytes.
 func (pl *Placer) placeNear(cluster string, config *jsapi.StreamConfig, have []meta.ReplicaRef, reserved int64, leave ...consensus.Node) ([]meta.ReplicaRef, *jsapi.Error) {
 	want := placement.Want{
 		Replicas: max(1, config.Replicas), Near: cluster, UniqueTag: pl.g.net.UniqueTag,
@@ -156,43 +152,64 @@ func (pl *Placer) placeNear(cluster string, config *jsapi.StreamConfig, have []m
 	return list, nil
 }
 
-// candidates are the servers that may store streams. Those of other groups may not do so yet.
-func (pl *Placer) candidates(storage jsapi.Storage) (list []placement.Server) {
-	g := pl.g
-	replicated := pl.countReplicated()
-	there := slices.DeleteFunc(pl.g.member.present(), func(p peerrpc.Peer) bool { return p.Meta != g.ID })
-	for _, p := range there {
-		if p.Node == pl.g.net.Self {
-			p = g.member.Host.Self()
-		}
-		free := p.Free
-		if storage == jsapi.MemoryStorage {
-			free = p.FreeMemory
-		}
-		list = append(list, placement.Server{Number: uint64(p.Node), Cluster: p.Cluster, Tags: p.Tags, Up: true, Free: free, Streams: p.Streams, Replicated: replicated[p.Node]})
+// candidates are the servers that may store streams. Those of other groups may not do so yet. Their load comes from the
+// metadata, because what they announce is always a little behind.
+func (pl *Placer) candidates(kind jsapi.Storage) (list []placement.Server) {
+	loads, up := pl.loads(kind), map[consensus.Node]bool{}
+	add := func(node consensus.Node, cluster string, tags []string, free int64) {
+		l := loads[node]
+		list = append(list, placement.Server{Number: uint64(node), Cluster: cluster, Tags: tags, Up: up[node], Free: free, Streams: l.Streams, Replicated: l.Replicated})
 	}
-	for _, s := range g.Servers() {
-		if !slices.ContainsFunc(there, func(p peerrpc.Peer) bool { return p.Node == s.Node }) {
-			list = append(list, placement.Server{Number: uint64(s.Node), Cluster: s.Cluster, Tags: s.Tags, Replicated: replicated[s.Node]})
+	for _, p := range pl.g.member.present() {
+		if up[p.Node] = p.Meta == pl.g.ID; up[p.Node] {
+			capacity, free := pl.capacityOf(p, kind)
+			if capacity > 0 {
+				free = max(0, capacity-loads[p.Node].Reserved)
+			}
+			add(p.Node, p.Cluster, p.Tags, free)
+		}
+	}
+	for _, s := range pl.g.Servers() {
+		if !up[s.Node] {
+			add(s.Node, s.Cluster, s.Tags, 0)
 		}
 	}
 	return list
 }
 
-// countReplicated counts the streams with several replicas that each server has.
-func (pl *Placer) countReplicated() map[consensus.Node]int {
-	count := map[consensus.Node]int{}
-	if pl.g.member.Quota.Limits().Replicated == 0 {
-		return count // there is no limit
+// capacityOf returns how much streams may reserve on a server in total. If that is 0, free is what it has announced.
+func (pl *Placer) capacityOf(p peerrpc.Peer, kind jsapi.Storage) (capacity, free int64) {
+	switch {
+	case p.Node == pl.g.net.Self:
+		return pl.g.member.Quota.Capacity(kind), 0
+	case kind == jsapi.MemoryStorage:
+		return p.MemoryCapacity, p.FreeMemory
 	}
-	for _, a := range pl.g.Streams() {
-		if a.Config.Replicas > 1 {
-			for _, c := range slices.Concat(a.Replicas, a.Leaving) {
-				count[c.Server]++
-			}
+	return p.Capacity, p.Free
+}
+
+// loads returns the load of each server, including the changes that the meta leader is about to apply.
+func (pl *Placer) loads(kind jsapi.Storage) map[consensus.Node]meta.Load {
+	streams, next := pl.g.streamsAndAppended()
+	for _, a := range next {
+		streams = append(slices.DeleteFunc(streams, func(old *meta.Assignment) bool { return old.ID == a.ID }), a)
+	}
+	return meta.Loads(streams, kind)
+}
+
+// budget returns the limits into which a stream has to fit, or nil if none can apply.
+func (pl *Placer) budget(a *meta.Assignment) *meta.Budget {
+	b := meta.NewBudget(pl.g.member.Host.Limits(a.Account), a.Config)
+	if a.Deleted || a.Config.MaxBytes <= 0 && b.Streams <= 0 {
+		return nil
+	}
+	b.Capacity = map[consensus.Node]int64{}
+	for _, p := range pl.g.member.present() {
+		if capacity, _ := pl.capacityOf(p, a.Config.Storage); capacity > 0 && slices.ContainsFunc(a.Replicas, func(c meta.ReplicaRef) bool { return c.Server == p.Node }) {
+			b.Capacity[p.Node] = capacity
 		}
 	}
-	return count
+	return b
 }
 
 // PlaceRestored chooses the servers for a restored stream as for a new one, and repeats its earlier choice. The stream

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"dunlin/internal/core/meta"
@@ -50,7 +51,7 @@ func (g *Group) Propose(ctx context.Context, cmd *meta.Command) error {
 	defer cancel()
 	for led := time.Now(); ; {
 		wait := leaderless
-		if g.send(body) {
+		if g.send(cmd, body) {
 			led, wait = time.Now(), proposeRetry
 		} else if time.Since(led) > leaderlessTimeout {
 			return ErrNoQuorum
@@ -70,10 +71,9 @@ func (g *Group) Propose(ctx context.Context, cmd *meta.Command) error {
 
 // send passes an order to the log, on this server or on the one that leads it. It returns false if there is no
 // leader, as far as this server knows.
-func (g *Group) send(body []byte) bool {
+func (g *Group) send(cmd *meta.Command, body []byte) bool {
 	if g.IsLeader() {
-		_, err := g.log.Propose(body, journal.Control)
-		return err == nil
+		return g.admit(cmd, body) == nil
 	}
 	to := g.log.Leader()
 	return to != 0 && to != g.net.Self && g.net.Send(to, append([]byte{peerrpc.FrameCommand}, body...))
@@ -86,25 +86,80 @@ func (g *Group) receiveCommand(body []byte) error {
 		return fmt.Errorf("an order of another server: %w", err)
 	}
 	if g.IsLeader() && (cmd.Group == g.ID || cmd.Group == 0) {
-		_, _ = g.log.Propose(body, journal.Control) // the other server will try again
+		_ = g.admit(cmd, body) // the other server will try again
 	}
 	return nil
 }
 
+// appended is a revision of a stream at an index of the log.
+type appended struct {
+	*meta.Assignment
+	index uint64
+}
+
+// admit appends a command to the log, on the leader. If its stream does not fit its budget, admit appends the refusal
+// instead. Only the leader knows all the commands that come before, so this also holds for concurrent requests.
+func (g *Group) admit(cmd *meta.Command, body []byte) error {
+	g.admitting.Lock()
+	defer g.admitting.Unlock()
+	next := cmd.Stream
+	if next != nil && next.Config != nil && cmd.Budget != nil {
+		if why := cmd.Budget.Check(next, slices.Concat(g.streamsAndAppended())); why != nil {
+			next, body = nil, jsapi.Encode(&meta.Command{RequestID: cmd.RequestID, Group: cmd.Group, Refused: why})
+		}
+	}
+	at, err := g.log.Propose(body, journal.Control)
+	if err == nil && next != nil && next.Config != nil && !next.Deleted {
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		g.appended = append(slices.DeleteFunc(g.appended, func(a appended) bool { return a.index <= g.at.Index }), appended{next, at.Index})
+	}
+	return err
+}
+
+// streamsAndAppended returns the streams of the metadata and, on the leader, the revisions that are about to follow.
+func (g *Group) streamsAndAppended() (applied, next []*meta.Assignment) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for _, a := range g.state.Streams {
+		if !a.Deleted {
+			applied = append(applied, a)
+		}
+	}
+	for _, a := range g.appended {
+		if a.index > g.at.Index {
+			next = append(next, a.Assignment)
+		}
+	}
+	return applied, next
+}
+
+// PutStream makes the servers agree on a new stream, or on the next revision of one, if it fits the limits of its
+// account and of its servers.
+func (g *Group) PutStream(a *meta.Assignment) error {
+	return g.Propose(g.member.Tasks.Context(), &meta.Command{Stream: a, Budget: g.Placer.budget(a)})
+}
+
+// PlaceTries is how often a stream is placed if others keep taking the space on the chosen servers first.
+const PlaceTries = 10
+
 // Revise makes the servers agree on the next revision of a stream, which how derives from the last one. If another
 // change comes first, it calls how again.
 func (g *Group) Revise(old *meta.Assignment, how func(old *meta.Assignment) (*meta.Assignment, *jsapi.Error)) (*meta.Assignment, error) {
-	for {
+	for tries := 1; ; {
 		next, refused := how(old)
 		if refused != nil {
 			return nil, refused
 		}
-		err := g.Propose(g.member.Tasks.Context(), &meta.Command{Stream: next})
-		now := g.Stream(old.ID)
-		if !errors.Is(err, meta.ErrRevision) || now == nil || now.Deleted || now.Revision == old.Revision {
+		err := g.PutStream(next)
+		switch now := g.Stream(old.ID); {
+		case errors.Is(err, meta.ErrServerFull) && tries < PlaceTries:
+			tries++
+		case errors.Is(err, meta.ErrRevision) && now != nil && !now.Deleted && now.Revision != old.Revision:
+			old = now
+		default:
 			return next, err
 		}
-		old = now
 	}
 }
 

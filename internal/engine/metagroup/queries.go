@@ -59,14 +59,8 @@ func (g *Group) Stream(id journal.ID) *meta.Assignment {
 }
 
 // Streams are the streams of all accounts.
-func (g *Group) Streams() (list []*meta.Assignment) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	for _, a := range g.state.Streams {
-		if !a.Deleted {
-			list = append(list, a)
-		}
-	}
+func (g *Group) Streams() []*meta.Assignment {
+	list, _ := g.streamsAndAppended()
 	return list
 }
 

@@ -147,5 +147,10 @@ func (p *Partition) Reassign(a *meta.Assignment) {
 	if l := p.Log(); l != nil {
 		l.Locate(a.Locations())
 	}
-	p.Do(p.settings.apply)
+	p.Do(func() {
+		if p.ended == nil {
+			p.updateUsage() // the number of replicas may have changed
+		}
+		p.settings.apply()
+	})
 }

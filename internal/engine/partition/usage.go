@@ -44,19 +44,3 @@ func (t *Tenant) UsageOf(tier string) (u jsapi.Tier) {
 	}
 	return u
 }
-
-// Reserved is the sum over all accounts.
-func (e *Env) Reserved() (sum jsapi.Tier) {
-	e.mu.RLock()
-	defer e.mu.RUnlock()
-	for _, t := range e.tenants {
-		u := t.TotalUsage()
-		sum.ReservedMemory += u.ReservedMemory
-		sum.ReservedStorage += u.ReservedStorage
-		sum.Memory += u.Memory
-		sum.Storage += u.Storage
-		sum.Streams += u.Streams
-		sum.Consumers += u.Consumers
-	}
-	return sum
-}

@@ -90,6 +90,11 @@ func Ask[Response any](ctx context.Context, n *Network, servers []consensus.Node
 	}
 }
 
+// Tell sends a request whose response is of no interest.
+func (n *Network) Tell(to consensus.Node, request any) {
+	n.Send(to, envelope{From: n.Self}.frame(frameRequest, request))
+}
+
 func (n *Network) receiveRequest(body []byte) error {
 	var head envelope
 	var fields map[string]json.RawMessage

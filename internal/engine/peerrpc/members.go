@@ -48,5 +48,10 @@ type Peer struct {
 	Streams int        // how many streams it has
 	Leaving bool       // it is about to end, and no longer leads anything
 
-	Free, FreeMemory int64 // bytes that streams may still reserve there, in files and in memory
+	// Capacity and MemoryCapacity are how much streams may reserve there in total, in files and in memory. Earlier
+	// versions report 0.
+	Capacity, MemoryCapacity int64
+	// Free and FreeMemory are what is left of that. Like Streams, they are only needed for placement by earlier
+	// versions, or on them.
+	Free, FreeMemory int64
 }

@@ -1,6 +1,8 @@
 package quota
 
 import (
+	"cmp"
+	"math"
 	"sync/atomic"
 	"time"
 
@@ -68,4 +70,16 @@ func (s *Server) MaxStorage() int64 {
 		return 0 // no limit; writing will fail if the disk is full
 	}
 	return (free + s.stored[jsapi.FileStorage].Load()) / 4 * 3
+}
+
+// Capacity is how much all streams together may reserve in a type of storage.
+func (s *Server) Capacity(kind jsapi.Storage) int64 {
+	limit := s.Limits().MaxMemory
+	if kind == jsapi.FileStorage {
+		limit = s.MaxStorage()
+	}
+	if limit == account.Nothing {
+		return 0
+	}
+	return cmp.Or(limit, math.MaxInt64)
 }

@@ -3,6 +3,7 @@ package streamapi
 import (
 	"context"
 	"errors"
+	"strconv"
 	"strings"
 
 	"dunlin/internal/core/meta"
@@ -37,15 +38,16 @@ func (r *request) accountInfo() {
 	})
 }
 
-// tiers are the tiers of l, with the current use by the streams on this server.
+// tiers are the tiers of l, with the bytes of all their replicas.
 func (s *Service) tiers(l *jsapi.AccountLimits) map[string]jsapi.Tier {
 	if len(l.Tiers) == 0 {
 		return nil
 	}
 	tiers := make(map[string]jsapi.Tier, len(l.Tiers))
 	for name, limits := range l.Tiers {
-		u := s.UsageOf(name)
-		tiers[name] = jsapi.Tier{Memory: u.Memory, Storage: u.Storage, Consumers: u.Consumers, Limits: limits}
+		replicas, _ := strconv.Atoi(strings.TrimPrefix(name, "R"))
+		stored := func(kind jsapi.Storage) uint64 { return uint64(int64(replicas) * s.Quota.InTier(kind, replicas)) }
+		tiers[name] = jsapi.Tier{Memory: stored(jsapi.MemoryStorage), Storage: stored(jsapi.FileStorage), Consumers: s.UsageOf(name).Consumers, Limits: limits}
 	}
 	return tiers
 }

@@ -220,7 +220,7 @@ func (job *restoreJob) create() error {
 	if err := job.checkRoom(); err != nil {
 		return err
 	}
-	return job.svc.api.Directory().Create(job.svc.Tenant, job.assignment, job.inMemory())
+	return job.svc.create(job.assignment, job.near, job.to)
 }
 
 // answer answers the last chunk.
@@ -243,14 +243,6 @@ func (job *restoreJob) complete() {
 	t.Client.Publish(jsapi.SubjectRestoreComplete+name, "", nil, jsapi.Encode(&jsapi.RestoreComplete{
 		Event: partition.NewEvent(jsapi.TypeRestoreComplete), Stream: name, Start: job.begun, End: time.Now().UTC(), Bytes: job.bytes, Client: job.who, Domain: t.Env.Domain,
 	}))
-}
-
-// inMemory is the initial content of a stream without files.
-func (job *restoreJob) inMemory() *replica.Restoration {
-	if job.to.Durable() {
-		return nil
-	}
-	return job.to
 }
 
 // checkRoom checks that the account and this server have enough room for what was read so far.

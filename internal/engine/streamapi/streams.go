@@ -13,7 +13,9 @@ import (
 	"dunlin/internal/core/meta"
 	"dunlin/internal/core/stream"
 	"dunlin/internal/engine/journal"
+	"dunlin/internal/engine/metagroup"
 	"dunlin/internal/engine/partition"
+	"dunlin/internal/engine/replica"
 	"dunlin/internal/proto/jsapi"
 	"dunlin/internal/proto/subject"
 	"dunlin/internal/proto/wire"
@@ -37,10 +39,7 @@ func (r *request) createStream() {
 	switch {
 	case a == nil:
 		a = s.newStream(config)
-		if refused = dir.Place(s.Tenant, a, r.clusterOfClient(config), false); refused != nil {
-			break
-		}
-		if err := dir.Create(s.Tenant, a, nil); err != nil {
+		if err := s.create(a, r.clusterOfClient(config), nil); err != nil {
 			refused = refusalOf(err, jsapi.ErrStreamCreate)
 			break
 		}
@@ -63,6 +62,23 @@ func (r *request) createStream() {
 // newStream returns the assignment for a new stream, without its replicas.
 func (s *Service) newStream(config *jsapi.StreamConfig) *meta.Assignment {
 	return &meta.Assignment{ID: journal.ID(rand.Uint64()), Account: s.Account.Name, Created: time.Now().UTC(), Config: config}
+}
+
+// create places a new stream, and adds it to the directory. from is nil unless the stream is being restored.
+func (s *Service) create(a *meta.Assignment, near string, from *replica.Restoration) (err error) {
+	dir, restored := s.api.Directory(), from != nil
+	if restored && from.Durable() {
+		from = nil // the stream is opened from its files
+	}
+	for range metagroup.PlaceTries {
+		if err := dir.Place(s.Tenant, a, near, restored); err != nil {
+			return err
+		}
+		if err = dir.Create(s.Tenant, a, from); !errors.Is(err, meta.ErrServerFull) {
+			break
+		}
+	}
+	return err
 }
 
 // scope is what the rules for streams have to know about the account.

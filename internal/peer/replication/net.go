@@ -31,7 +31,11 @@ type Hello struct {
 	FreeMemory int64 `json:"free_memory"`       // the same for streams in memory
 	Now        int64 `json:"now"`               // its clock, in ns since 1970
 	Leaving    bool  `json:"leaving,omitempty"` // it is in lame duck mode
-	Level      int   `json:"level,omitempty"`   // the newest kind of decisions about streams that it understands
+	// Capacity and MemoryCapacity are how many bytes streams may reserve in total.
+	Capacity       int64 `json:"capacity,omitempty"`
+	MemoryCapacity int64 `json:"memory_capacity,omitempty"`
+
+	Level int `json:"level,omitempty"` // the newest kind of decisions about streams that it understands
 }
 
 const (

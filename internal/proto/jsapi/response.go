@@ -85,6 +85,26 @@ func (l *AccountLimits) For(replicas int) *AccountLimits {
 	return &t
 }
 
+// Bytes is the limit for the tier and the type of storage of a stream; it is negative if there is none.
+func (l *AccountLimits) Bytes(c *StreamConfig) int64 {
+	switch tier := l.For(c.Replicas); {
+	case tier == nil:
+		return -1
+	case c.Storage == MemoryStorage:
+		return tier.MaxMemory
+	default:
+		return tier.MaxStorage
+	}
+}
+
+// ErrExceeded refuses a stream that would reserve too much of a type of storage.
+func ErrExceeded(kind Storage) *Error {
+	if kind == MemoryStorage {
+		return ErrMemoryResourcesExceeded
+	}
+	return ErrStorageResourcesExceeded
+}
+
 // covers reports whether streams with this number of replicas are allowed at all.
 func (l *AccountLimits) covers(replicas int) bool {
 	if l == nil || len(l.Tiers) == 0 {
