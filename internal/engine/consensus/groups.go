@@ -215,9 +215,17 @@ func (l *Log) step(call func() (Effects, error)) {
 	l.serveReads()
 }
 
+// Watcher is an Owner that wants to know when Log.Leader changes. It is called under the log's lock.
+type Watcher interface{ LeaderChanged() }
+
 // do carries out effects. The caller holds the lock.
 func (l *Log) do(e Effects, err error) {
 	l.noteSleep()
+	if l.led != l.group.leader {
+		if w, ok := l.owner.(Watcher); ok {
+			w.LeaderChanged()
+		}
+	}
 	if l.led = l.group.leader; l.led != 0 && l.led != l.ledLast {
 		if l.ledLast != 0 {
 			l.ledAt = time.Now()

@@ -1,9 +1,10 @@
 package jetstream
 
 import (
-	"slices"
+	"context"
 	"time"
 
+	"dunlin/internal/base/task"
 	"dunlin/internal/engine/consensus"
 	"dunlin/internal/engine/journal"
 	"dunlin/internal/engine/metagroup"
@@ -44,10 +45,10 @@ func (e *Engine) joinCluster() error {
 func (e *Engine) Receive(frame []byte) error { return e.env.Net.Receive(frame) }
 
 // Up reports that another server is up.
-func (e *Engine) Up(node consensus.Node) { e.env.Net.Groups.Up(node) }
+func (e *Engine) Up(node consensus.Node) { e.env.Net.Up(node) }
 
 // Down reports that another server is down.
-func (e *Engine) Down(node consensus.Node) { e.env.Net.Groups.Down(node) }
+func (e *Engine) Down(node consensus.Node) { e.env.Net.Down(node) }
 
 // Self describes this server to the others.
 func (e *Engine) Self() peerrpc.Peer {
@@ -62,7 +63,10 @@ func (e *Engine) Self() peerrpc.Peer {
 // ends. The server continues to run.
 func (e *Engine) HandOver() {
 	g := e.member.Group()
-	if g != nil && g.IsLeader() {
+	if g == nil {
+		return
+	}
+	if g.IsLeader() {
 		g.Log().HandOver()
 	}
 	var leading []*partition.Partition
@@ -71,15 +75,18 @@ func (e *Engine) HandOver() {
 			leading = append(leading, p)
 		}
 	}
-	leads := func() bool {
-		return g != nil && g.IsLeader() || slices.ContainsFunc(leading, (*partition.Partition).IsLeader)
-	}
-	for until := time.Now().Add(partition.HandOverMax); leads() && e.Others() > 0 && time.Now().Before(until); {
-		time.Sleep(handOverLook)
-	}
+	ctx, cancel := context.WithTimeout(context.Background(), partition.HandOverMax)
+	defer cancel()
+	task.Await(ctx, func(w *task.Waiter) bool {
+		w.Watch(&e.env.Net.Changed)
+		for ; len(leading) > 0; leading = leading[1:] {
+			if w.Watch(&leading[0].Changes); leading[0].IsLeader() {
+				break
+			}
+		}
+		return len(leading) == 0 && !g.IsLeader() || e.Others() == 0
+	})
 }
-
-const handOverLook = 5 * time.Millisecond
 
 // MetaGroup returns the meta group, or nil if this server belongs to none.
 func (e *Engine) MetaGroup() *metagroup.Group { return e.member.Group() }

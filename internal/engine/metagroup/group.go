@@ -115,7 +115,11 @@ func (g *Group) Leads(term uint64) {
 	g.mu.Unlock()
 	g.ledSince.Store(time.Now().UnixNano())
 	g.leads.Store(term > 0)
+	g.net.Changed.Notify()
 }
+
+// LeaderChanged implements consensus.Watcher.
+func (g *Group) LeaderChanged() { g.net.Changed.Notify() }
 
 // Members implements consensus.Owner.
 func (g *Group) Members(at journal.Position, members consensus.Members) {
@@ -127,6 +131,7 @@ func (g *Group) Members(at journal.Position, members consensus.Members) {
 
 // Committed implements consensus.Owner.
 func (g *Group) Committed(at journal.Position, body []byte) {
+	defer g.net.Changed.Notify()
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.advance(at)
@@ -171,6 +176,7 @@ func (g *Group) wakeReconciler() {
 
 // Failed implements consensus.Owner.
 func (g *Group) Failed(err error) {
+	defer g.net.Changed.Notify()
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.failed = err

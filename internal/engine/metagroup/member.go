@@ -183,6 +183,7 @@ func (m *Member) joinGroup(id *identity) error {
 		return err
 	}
 	m.current.Store(g)
+	m.net.Changed.Notify()
 	g.tasks.Go("reconcile", g.reconcile)
 	g.tasks.Go("membership", g.maintain)
 	g.tasks.Go("merging", g.merger.run)

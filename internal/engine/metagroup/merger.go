@@ -63,6 +63,7 @@ type merger struct{ g *Group }
 func (mg *merger) run(ctx context.Context) {
 	look := time.NewTicker(pollEvery)
 	defer look.Stop()
+	var merging bool
 	var apart, joined time.Time
 	for {
 		select {
@@ -70,7 +71,11 @@ func (mg *merger) run(ctx context.Context) {
 			return
 		case <-look.C:
 		}
-		if mg.g.IsMerging(); !mg.g.IsLeader() || time.Since(joined) < inviteMax {
+		if now := mg.g.IsMerging(); now != merging { // that also changes with time, and with what peers announce
+			merging = now
+			mg.g.net.Changed.Notify()
+		}
+		if !mg.g.IsLeader() || time.Since(joined) < inviteMax {
 			continue
 		}
 		err, other := mg.joinOther(ctx), mg.foreignPeer()

@@ -9,18 +9,18 @@ import (
 	"slices"
 	"time"
 
+	"dunlin/internal/base/task"
 	"dunlin/internal/core/meta"
 	"dunlin/internal/engine/journal"
 	"dunlin/internal/engine/peerrpc"
 	"dunlin/internal/proto/jsapi"
 )
 
-// Time limits for an order.
 const (
-	proposeTimeout    = 4 * time.Second // until it is given up; clients wait for five seconds
-	leaderlessTimeout = time.Second     // the same if there is no leader
-	proposeRetry      = time.Second     // until it is repeated: it may have been lost together with a leader
-	leaderless        = 20 * time.Millisecond
+	proposeTimeout = 4 * time.Second // how long a command may take; clients wait for five seconds
+	// proposeRetry is when a command is repeated, because it may have been lost. It is also how long a command waits for
+	// a leader.
+	proposeRetry = time.Second
 )
 
 var ErrNoQuorum = errors.New("most of the servers that manage streams cannot be reached; check whether it was done")
@@ -49,24 +49,28 @@ func (g *Group) Propose(ctx context.Context, cmd *meta.Command) error {
 	}()
 	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
 	defer cancel()
-	for led := time.Now(); ; {
-		wait := leaderless
-		if g.send(cmd, body) {
-			led, wait = time.Now(), proposeRetry
-		} else if time.Since(led) > leaderlessTimeout {
-			return ErrNoQuorum
-		}
-		again := time.NewTimer(wait)
-		select {
-		case err := <-done:
-			again.Stop()
-			return err
-		case <-ctx.Done():
-			again.Stop()
-			return ErrNoQuorum
-		case <-again.C:
-		}
+	for ctx.Err() == nil && len(done) == 0 && g.attempt(ctx, cmd, body, done) {
 	}
+	if len(done) == 0 {
+		return ErrNoQuorum
+	}
+	return <-done
+}
+
+// attempt sends a command as soon as there is a leader, and again to each new one, until done has the result or it is
+// time to repeat the command. It returns false if there was no leader all that time.
+func (g *Group) attempt(ctx context.Context, cmd *meta.Command, body []byte, done chan error) (sent bool) {
+	ctx, cancel := context.WithTimeout(ctx, proposeRetry)
+	defer cancel()
+	sentIn := uint64(0)
+	task.Await(ctx, func(w *task.Waiter) bool {
+		w.Watch(&g.net.Changed)
+		if term := g.log.Term(); len(done) == 0 && ctx.Err() == nil && (!sent || term != sentIn) && g.send(cmd, body) {
+			sent, sentIn = true, term
+		}
+		return len(done) > 0
+	})
+	return sent
 }
 
 // send passes an order to the log, on this server or on the one that leads it. It returns false if there is no

@@ -143,4 +143,5 @@ func (g *Group) restore(saved *savedState, st meta.State) {
 	g.state = st
 	g.version.Store(int64(st.Version))
 	g.wakeReconciler()
+	g.net.Changed.Notify()
 }

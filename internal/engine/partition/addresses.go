@@ -84,7 +84,7 @@ func (p *Partition) readdress() {
 	p.directGets.set(false)
 	p.directGets.updateSubs()
 	l := p.leader
-	if l == nil || p.ended != nil || l.leaving {
+	if l == nil || p.ended != nil || l.p.handingOver.Load() {
 		return
 	}
 	p.subscribe(p.Assignment().Config.Subjects)

@@ -1,6 +1,8 @@
 package partition
 
 import (
+	"sync/atomic"
+
 	"dunlin/internal/core/stream"
 	"dunlin/internal/core/sublist"
 	"dunlin/internal/proto/jsapi"
@@ -28,6 +30,14 @@ func (p *Partition) OnReplica(who sublist.Sink, run func(Handle), refuse func(*j
 func (p *Partition) Info() (info *jsapi.StreamInfo, err *jsapi.Error) {
 	p.ask(func() { info = p.info(false) }, func(why *jsapi.Error) { err = why })
 	return info, err
+}
+
+// HasRevision reports whether this server leads the partition with a revision of its assignment, or a later one. It
+// waits for the loop.
+func (p *Partition) HasRevision(revision uint64) bool {
+	var has atomic.Bool
+	p.ask(func() { has.Store(Handle{p}.HasRevision(revision)) }, func(*jsapi.Error) {})
+	return has.Load()
 }
 
 // Scan calls visit in the loop for the messages from a sequence on, until visit returns false. It returns the sequence

@@ -2,9 +2,9 @@ package partition
 
 import (
 	"context"
-	"time"
 
 	"dunlin/internal/base/clock"
+	"dunlin/internal/base/task"
 	"dunlin/internal/core/consumer"
 	"dunlin/internal/core/stream"
 	"dunlin/internal/core/sublist"
@@ -25,7 +25,6 @@ type leader struct {
 	proposals []proposal
 	batches   int          // how many of them contain messages
 	stopping  func()       // called when no command is pending any more; nil unless the leader is stopping
-	leaving   bool         // another server should lead, so nothing new is accepted
 	ended     *jsapi.Error // why nothing can be proposed any more; nil while this server leads
 
 	confirming bool   // the meta group is being asked for the latest revision of the settings
@@ -182,22 +181,19 @@ func (l *leader) stop(then func()) {
 // sent here. What they send in the meantime is refused, and they have to send it again. If no server takes over, this
 // one continues.
 func (l *leader) handOver(transfer func()) {
-	if l.stopping != nil || l.leaving {
+	if l.stopping != nil || l.p.handingOver.Load() {
 		return
 	}
 	p := l.p
 	p.subscribe(nil)
-	l.leaving = true
+	p.handingOver.Store(true)
 	l.stop(func() {
 		transfer()
 		p.env.Tasks.Go("hand over", func(ctx context.Context) {
-			wait := time.NewTimer(HandOverMax)
-			defer wait.Stop()
-			select {
-			case <-ctx.Done():
-			case <-wait.C:
+			if task.Sleep(ctx, HandOverMax) {
 				p.Do(func() {
-					if l.leaving = false; p.leader == l {
+					if p.leader == l {
+						p.handingOver.Store(false)
 						p.settings.apply()
 						l.wakeConsumers()
 					}

@@ -23,6 +23,12 @@ func (p *Partition) LedElsewhere() bool {
 	return at != 0 && at != p.env.Net.Self && p.env.Net.IsUp(at)
 }
 
+// LeaderChanged implements consensus.Watcher.
+func (p *Partition) LeaderChanged() { p.Changes.Notify() }
+
+// Accepts reports whether this server leads the partition, and is not handing it over.
+func (p *Partition) Accepts() bool { return p.IsLeader() && !p.handingOver.Load() }
+
 // TransferLeadership makes another server lead the stream. It returns false if that is not possible now.
 func (p *Partition) TransferLeadership(node consensus.Node) bool {
 	log := p.Log()

@@ -232,7 +232,7 @@ func (lp *loop) decline() {
 	why := p.ended
 	switch {
 	case why != nil:
-	case p.leader == nil || p.leader.leaving:
+	case p.leader == nil || p.handingOver.Load():
 		why = jsapi.ErrClusterNotAvail
 	default:
 		why = jsapi.ErrNotEnabledForAccount

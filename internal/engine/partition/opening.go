@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"dunlin/internal/base/task"
 	"dunlin/internal/core/meta"
 	"dunlin/internal/core/stream"
 	"dunlin/internal/engine/broker"
@@ -148,18 +149,10 @@ func (p *Partition) start() <-chan struct{} {
 
 // LogRescue logs what is left of a rescued stream, if this server leads it.
 func (p *Partition) LogRescue(ctx context.Context) {
-	look := time.NewTicker(100 * time.Millisecond)
-	defer look.Stop()
-	for log := p.Log(); !p.IsLeader(); {
-		select {
-		case <-ctx.Done():
-			return
-		case <-look.C:
-		}
-		if leader := log.Leader(); leader != 0 && p.Assignment().Locations()[leader] != p.env.Net.Self {
-			return
-		}
-	}
+	task.Await(ctx, func(w *task.Waiter) bool {
+		w.Watch(&p.Changes)
+		return p.IsLeader() || p.LedElsewhere()
+	})
 	p.ask(func() {
 		last, until := p.replica.Store.State(), "no messages"
 		if last.Last > 0 {

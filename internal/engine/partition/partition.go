@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"dunlin/internal/base/clock"
+	"dunlin/internal/base/task"
 	"dunlin/internal/core/consumer"
 	"dunlin/internal/core/meta"
 	"dunlin/internal/core/sublist"
@@ -26,15 +27,18 @@ type Partition struct {
 	Name   string
 
 	// Any goroutine may use these fields.
-	assignment atomic.Pointer[meta.Assignment]
-	Usage      quota.Usage
-	leads      atomic.Bool                   // whether this server is the leader
-	log        atomic.Pointer[consensus.Log] // nil if the stream is not replicated
-	ledSince   atomic.Int64                  // Unix time in ns; 0 while another server leads
-	ledIn      atomic.Uint64                 // the last term in which this server led
-	settledAt  atomic.Uint64                 // the revision of the assignment whose replicas the group has, plus one
-	fault      atomic.Pointer[jsapi.Error]   // the error that has stopped the partition
-	deadline   clock.Deadline                // belongs to the scheduler
+	assignment  atomic.Pointer[meta.Assignment]
+	Usage       quota.Usage
+	leads       atomic.Bool                   // whether this server is the leader
+	log         atomic.Pointer[consensus.Log] // nil if the stream is not replicated
+	ledSince    atomic.Int64                  // Unix time in ns; 0 while another server leads
+	ledIn       atomic.Uint64                 // the last term in which this server led
+	settledAt   atomic.Uint64                 // the revision of the assignment whose replicas the group has, plus one
+	fault       atomic.Pointer[jsapi.Error]   // the error that has stopped the partition
+	handingOver atomic.Bool                   // whether the leader refuses new work, because another server should lead
+	// Changes is notified when the leader changes, a hand-over ends, or settings are applied.
+	Changes  task.Signal
+	deadline clock.Deadline // belongs to the scheduler
 
 	replica *replica.Replica
 	leader  *leader      // nil while another server leads, and after the partition has ended
@@ -123,6 +127,7 @@ func (p *Partition) Changed(before, now replica.State, err error) {
 
 // setTerm makes the stream lead in a term, or follow if the term is 0.
 func (p *Partition) setTerm(term uint64) {
+	defer p.Changes.Notify()
 	p.stepDown(consumer.LeadershipChange, jsapi.ErrClusterNotAvail)
 	if term > 0 {
 		p.ledIn.Store(term)
@@ -135,6 +140,7 @@ func (p *Partition) setTerm(term uint64) {
 	} else if p.ledSince.Store(0); was && term == 0 {
 		p.advisories.lostAt.Store(p.now())
 	}
+	p.handingOver.Store(false)
 	if p.Replicated() {
 		if p.settings.apply(); term == 0 {
 			p.subscribe(nil)
@@ -167,7 +173,7 @@ func (p *Partition) Replicated() bool { return p.Assignment().InitialVoters != n
 // declines reports whether the stream accepts nothing new, because it has ended, is about to, or is led by another
 // server.
 func (p *Partition) declines() bool {
-	return p.ended != nil || p.leader == nil || p.leader.stopping != nil || p.leader.leaving
+	return p.ended != nil || p.leader == nil || p.leader.stopping != nil || p.handingOver.Load()
 }
 
 // Wake is called at the time at which the stream wanted to be woken.

@@ -64,6 +64,7 @@ func (s *settings) latest() *jsapi.StreamConfig {
 // apply makes the leader serve the stream with its newest configuration, and proposes that if the log lacks it.
 func (s *settings) apply() {
 	p := s.p
+	defer p.Changes.Notify()
 	p.directGets.updateSubs()
 	l := p.leader
 	if l == nil || p.ended != nil {
@@ -73,7 +74,7 @@ func (s *settings) apply() {
 	switch a := p.Assignment(); {
 	case s.inLog(a):
 	case s.isLatest(a):
-		_ = l.configure(journal.Control, p.assignment.Load, func(stream.Result) {}) // the next leader does it again
+		_ = l.configure(journal.Control, p.assignment.Load, func(stream.Result) { p.Changes.Notify() }) // the next leader does it again
 	case p.replica.Machine.Revision() == 0 && l.confirmed == 0:
 		l.confirmRevision()
 	}

@@ -90,6 +90,9 @@ func (t *Tenant) Add(p *Partition) {
 	t.Env.byID[p.ID] = p
 	t.Env.mu.Unlock()
 	p.serve(p.Assignment().Config)
+	if n := t.Env.Net; n != nil {
+		n.Changed.Notify()
+	}
 }
 
 // Forget makes a stream unavailable to clients.

@@ -31,6 +31,9 @@ const (
 type Network struct {
 	Options
 	Groups *consensus.Groups // the Raft groups of this server
+	// Changed is notified when a server comes or goes, the meta group or its leader changes, a command of it is applied,
+	// or a partition is opened.
+	Changed task.Signal
 
 	frames    map[byte]func(body []byte) error
 	snapshots map[byte]SnapshotHandler
@@ -88,6 +91,18 @@ func (n *Network) SendJSON(to consensus.Node, kind byte, v any) {
 	if body, err := json.Marshal(v); err == nil {
 		n.Send(to, append([]byte{kind}, body...))
 	}
+}
+
+// Up reports that another server is up.
+func (n *Network) Up(node consensus.Node) {
+	n.Groups.Up(node)
+	n.Changed.Notify()
+}
+
+// Down reports that another server is down.
+func (n *Network) Down(node consensus.Node) {
+	n.Groups.Down(node)
+	n.Changed.Notify()
 }
 
 // Others returns the other servers that are up.

@@ -3,9 +3,9 @@ package streamapi
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"time"
 
 	"dunlin/internal/base/task"
@@ -39,14 +39,17 @@ func (r *request) awaitInfo(a *meta.Assignment, wait time.Duration, then func(*j
 	}
 }
 
-// Time limits for a question to the leader of a stream.
 const (
-	leaderMax   = 4 * time.Second // clients wait five
-	leaderAgain = 20 * time.Millisecond
+	leaderMax = 4 * time.Second // how long the leader of a stream may take to send its info; clients wait for five seconds
+	// askAgain is when the request is first repeated. It may have been lost, and earlier versions do not hold it.
+	askAgain = 100 * time.Millisecond
 )
 
-// hdrRevision asks a leader to answer only once it has a certain revision of the stream's configuration.
-const hdrRevision = "Dunlin-Revision"
+// These fields ask the leader of a stream to answer once it has a certain revision of the assignment.
+const (
+	hdrRevision = "Dunlin-Revision"
+	hdrStreamID = "Dunlin-Stream-Id"
+)
 
 // askLeader gets a stream's info from its leader, nil if none answers.
 func (s *Service) askLeader(ctx context.Context, e *meta.Assignment) *jsapi.StreamInfo {
@@ -62,18 +65,15 @@ func (s *Service) askLeader(ctx context.Context, e *meta.Assignment) *jsapi.Stre
 		}
 	})
 	defer sub.Unsubscribe()
-	header := []byte("NATS/1.0\r\n" + hdrRevision + ": " + strconv.FormatUint(e.Revision, 10) + "\r\n\r\n")
-	for again := leaderAgain; ; again = min(2*again, time.Second) {
+	header := fmt.Appendf(nil, "NATS/1.0\r\n%s: %d\r\n%s: %d\r\n\r\n", hdrRevision, e.Revision, hdrStreamID, e.ID)
+	for again := askAgain; ; again = min(2*again, time.Second) {
 		s.Client.Request(s.Env.CallSubject("$JS.API.STREAM.INFO."+e.Config.Name), reply, header, nil)
-		wait := time.NewTimer(again)
 		select {
 		case info := <-answers:
-			wait.Stop()
 			return info
 		case <-ctx.Done():
-			wait.Stop()
 			return nil
-		case <-wait.C:
+		case <-time.After(again):
 		}
 	}
 }

@@ -24,10 +24,9 @@ var idempotent = map[jsapi.Call]bool{
 }
 
 func (r *request) resend() {
-	r.svc.counts.open.Add(-1)
-	times, _ := strconv.Atoi(string(wire.Field(r.msg.Header, hdrResent))) // 0 if there is none
-	if times < resendMax {
-		r.svc.Client.Request(r.msg.Subject, r.msg.Reply, wire.SetField(nil, r.msg.Header, hdrResent, strconv.AppendInt(nil, int64(times+1), 10)), r.msg.Payload)
+	r.drop()
+	if times := r.number(hdrResent); times < resendMax {
+		r.svc.Client.Request(r.msg.Subject, r.msg.Reply, wire.SetField(nil, r.msg.Header, hdrResent, strconv.AppendUint(nil, times+1, 10)), r.msg.Payload)
 	}
 }
 

@@ -24,8 +24,8 @@ type request struct {
 	msg     *local.Msg
 	header  []byte               // of the response
 	loop    *partition.Partition // if a stream's loop makes the call; nil: the client's goroutine does
-	until   time.Time            // see awaitTurn
-	again   func()               // start
+	until   time.Time            // see await
+	again   func()               // start; a field, because the table of calls cannot refer to itself
 	counted bool                 // see repeats
 	last    bool                 // this server only handles it because it was the last to lead the stream
 }
@@ -69,12 +69,12 @@ func (r *request) start() {
 		return
 	}
 	if !ofStream(r.to) && g.IsLeader() && t.arrived.repeats(g.LedSince(), r.to.Call, r.msg) {
-		t.counts.open.Add(-1)
+		r.drop()
 		return
 	}
 	if p := t.Partition([]byte(r.to.Stream)); p != nil && ofStream(r.to) && !r.counted {
 		if r.counted = true; t.arrived.repeats(p.LedSince(), r.to.Call, r.msg) {
-			t.counts.open.Add(-1)
+			r.drop()
 			return
 		}
 	}
@@ -131,6 +131,9 @@ func (r *request) reply(text []byte) {
 	}
 	r.svc.Client.Publish(r.msg.Reply, "", r.header, text)
 }
+
+// drop ends a call that another server answers.
+func (r *request) drop() { r.svc.counts.open.Add(-1) }
 
 // fail responds with an error, in the format of the call's responses.
 func (r *request) fail(err *jsapi.Error) {
@@ -194,7 +197,7 @@ func (r *request) on(p *partition.Partition, run func(partition.Handle)) {
 			return
 		}
 		r.loop = nil
-		r.awaitTurn(p) // this server is handing over
+		r.awaitReplica(p) // this server is handing over
 	})
 }
 

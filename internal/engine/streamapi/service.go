@@ -111,6 +111,9 @@ func (s *Service) dispatch(to *jsapi.Address, m *wire.Msg, b *sublist.Batch) boo
 	if _, server := b.Origin.(sublist.PeerSink); server && s.Account.IsSystem && !forSystem[to.Call] {
 		return false // a server without streams forwards its clients' requests to the servers that have theirs
 	}
+	if to.Call == jsapi.StreamInfoCall && s.Env.Net != nil && s.Limits() != nil && wire.Field(m.Body[:m.Header], hdrStreamID) != nil {
+		return s.accept(to, m, b, (*request).awaitRevision)
+	}
 	if !s.answers(to) {
 		if s.holdForLeader(to, m, b) {
 			return true
@@ -123,7 +126,6 @@ func (s *Service) dispatch(to *jsapi.Address, m *wire.Msg, b *sublist.Batch) boo
 	if s.Limits() == nil && s.askElsewhere(m.Subject) {
 		return false
 	}
-	who := b.Origin
 	if forSystem[to.Call] && !s.Account.IsSystem && (to.Call == jsapi.AccountPurge || s.Env.Net != nil) {
 		return false
 	}
@@ -133,7 +135,7 @@ func (s *Service) dispatch(to *jsapi.Address, m *wire.Msg, b *sublist.Batch) boo
 	case jsapi.DirectGet:
 		return s.DirectGet(to, m, b)
 	}
-	return s.Client.Take(func(m *local.Msg) { s.call(to, who, m) }, m)
+	return s.accept(to, m, b, (*request).start)
 }
 
 // askElsewhere reports whether the account imports the API of another one, or this call of it: then only that account
@@ -193,6 +195,20 @@ func (s *Service) admit() bool {
 	return false
 }
 
+// accept passes a call to the goroutine of the account's client, which calls handle unless too many calls are open.
+func (s *Service) accept(to *jsapi.Address, m *wire.Msg, b *sublist.Batch, handle func(*request)) bool {
+	who := b.Origin
+	return s.Client.Take(func(m *local.Msg) {
+		r := &request{svc: s, to: to, who: who, msg: m}
+		r.again = r.start
+		if s.admit() {
+			handle(r)
+		} else {
+			r.fail(jsapi.ErrClusterNotAvail)
+		}
+	}, m)
+}
+
 // adviseDropped publishes, at most once a second, how many calls of an account were refused because too many were
 // waiting.
 func (s *Service) adviseDropped() {
@@ -203,17 +219,6 @@ func (s *Service) adviseDropped() {
 	s.Env.AdviseSystem(jsapi.SubjectAPILimitReached, &jsapi.APILimitReached{
 		Event: partition.NewEvent(jsapi.TypeAPILimitReached), Server: s.Env.Server, Domain: s.Env.Domain, Dropped: s.counts.dropped.Swap(0),
 	})
-}
-
-// call handles a request. It runs on the goroutine of the account's client.
-func (s *Service) call(to *jsapi.Address, who sublist.Sink, m *local.Msg) {
-	r := &request{svc: s, to: to, who: who, msg: m}
-	r.again = r.start
-	if !s.admit() {
-		r.fail(jsapi.ErrClusterNotAvail)
-		return
-	}
-	r.start()
 }
 
 // Calls that change the list of streams need the consent of the servers. What only the stream's own leader knows, that

@@ -5,10 +5,10 @@ import (
 	"errors"
 	"math/rand/v2"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
+	"dunlin/internal/base/task"
 	"dunlin/internal/core/mapping"
 	"dunlin/internal/core/meta"
 	"dunlin/internal/core/stream"
@@ -159,12 +159,7 @@ func (r *request) leaveToSuccessor() {
 			r.fail(jsapi.ErrStreamNotFound)
 			return
 		}
-		late := time.NewTimer(leaderWait)
-		defer late.Stop()
-		select {
-		case <-ctx.Done():
-		case <-late.C:
-		}
+		task.Sleep(ctx, leaderWait)
 		r.fail(jsapi.ErrClusterNotAvail)
 	})
 }
@@ -262,8 +257,7 @@ func (r *request) streamInfo() {
 		return
 	}
 	r.on(p, func(h partition.Handle) {
-		want, err := strconv.ParseUint(string(wire.Field(r.msg.Header, hdrRevision)), 10, 64)
-		if err == nil && !h.HasRevision(want) {
+		if wire.Field(r.msg.Header, hdrRevision) != nil && !h.HasRevision(r.number(hdrRevision)) {
 			r.fail(jsapi.ErrClusterNotAvail)
 			return
 		}

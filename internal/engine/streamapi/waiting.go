@@ -3,23 +3,49 @@ package streamapi
 import (
 	"context"
 	"slices"
+	"strconv"
 	"time"
 
+	"dunlin/internal/base/task"
 	"dunlin/internal/core/meta"
 	"dunlin/internal/core/sublist"
 	"dunlin/internal/engine/consensus"
-	"dunlin/internal/engine/local"
+	"dunlin/internal/engine/journal"
 	"dunlin/internal/engine/partition"
 	"dunlin/internal/engine/peerrpc"
 	"dunlin/internal/proto/jsapi"
 	"dunlin/internal/proto/wire"
 )
 
-// How long a call waits for a leader. An election takes about a second.
 const (
-	leaderWait = 2 * time.Second
-	leaderLook = 20 * time.Millisecond
+	leaderWait   = 2 * time.Second // how long a call waits for a leader; an election takes about a second
+	resendWindow = 2 * leaderWait  // for how long after an election calls may be repeated
 )
+
+// await is how every call waits for a leader. It calls decide whenever a server, a leader, the metadata or the interest
+// in the call's subject has changed, until decide returns the next step, or the time is up and the call takes the step
+// otherwise.
+func (r *request) await(decide func(*task.Waiter) (next func()), otherwise func()) {
+	if r.until.IsZero() {
+		r.until = time.Now().Add(leaderWait)
+	}
+	r.later(func(ctx context.Context) {
+		ctx, cancel := context.WithDeadline(ctx, r.until)
+		defer cancel()
+		var interest task.Signal
+		defer r.svc.Account.Watch(r.msg.Subject, interest.Notify).Stop()
+		var next func()
+		if !task.Await(ctx, func(w *task.Waiter) bool {
+			w.Watch(&interest)
+			w.Watch(&r.svc.Env.Net.Changed)
+			next = decide(w)
+			return next != nil
+		}) {
+			next = otherwise
+		}
+		next()
+	})
+}
 
 // leaderless returns the reason why no server answers a call that is published to a subject; nil if one does.
 func (s *Service) leaderless(to *jsapi.Address, subj []byte) *jsapi.Error {
@@ -97,50 +123,70 @@ func (s *Service) holdLeaderless(to *jsapi.Address, m *wire.Msg, b *sublist.Batc
 	if forSystem[to.Call] && !s.Account.IsSystem || s.leaderless(to, m.Subject) == nil {
 		return false
 	}
-	who := b.Origin
-	return s.Client.Take(func(m *local.Msg) {
-		r := &request{svc: s, to: to, who: who, msg: m}
-		r.again = r.start
-		if !s.admit() {
-			r.fail(jsapi.ErrClusterNotAvail)
-			return
-		}
-		r.later(r.awaitLeader)
-	}, m)
+	return s.accept(to, m, b, (*request).awaitLeader)
 }
 
-func (r *request) awaitLeader(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, leaderWait)
-	defer cancel()
-	look := time.NewTicker(leaderLook)
-	defer look.Stop()
-	for {
-		why := r.svc.leaderless(r.to, []byte(r.msg.Subject))
-		if why == nil && r.svc.answers(r.to) {
-			r.start()
-			return
+// awaitLeader executes the call, or sends it again, once some server will answer it.
+func (r *request) awaitLeader() {
+	var why *jsapi.Error
+	r.await(func(w *task.Waiter) func() {
+		if p := r.svc.Partition([]byte(r.to.Stream)); p != nil {
+			w.Watch(&p.Changes)
 		}
-		if why == nil {
-			r.resend()
-			return
+		switch why = r.svc.leaderless(r.to, []byte(r.msg.Subject)); {
+		case why != nil:
+			return nil
+		case r.svc.answers(r.to):
+			return r.start
 		}
-		select {
-		case <-ctx.Done():
-			r.fail(why)
-			return
-		case <-look.C:
-		}
-	}
+		return r.resend
+	}, func() { r.fail(why) })
 }
 
+// awaitReplica executes the call when this server leads the partition, or sends it again when another one does.
+//
 // While the leader of a stream is changing, each server may receive calls about the stream when it is not the leader.
 // The last leader keeps them, as do others where that can do no harm, and the new leader executes them. Servers that do
 // not become the leader send them again, marked, and the leader drops those that it has already received.
+func (r *request) awaitReplica(p *partition.Partition) {
+	r.await(func(w *task.Waiter) func() {
+		w.Watch(&p.Changes)
+		switch elsewhere, here := p.LedElsewhere(), p.Accepts(); {
+		case r.last && (here || elsewhere && !p.LedLast()): // the leader in between has handled the call
+			return r.drop
+		case elsewhere:
+			return r.resend
+		case here && time.Now().Before(r.until):
+			return r.again
+		}
+		return nil
+	}, func() { r.fail(jsapi.ErrClusterNotAvail) }) // a client that already has an answer ignores this one
+}
 
-const (
-	turnLook     = 10 * time.Millisecond
-	resendWindow = 2 * leaderWait // for that long after an election, calls may be repeated
-)
+// awaitRevision holds a request of askLeader until this server leads the stream with the requested revision, or knows
+// that another one will answer.
+func (r *request) awaitRevision() {
+	s, id := r.svc, journal.ID(r.number(hdrStreamID))
+	r.await(func(w *task.Waiter) func() {
+		if p := s.Partition([]byte(r.to.Stream)); p != nil && p.ID == id {
+			if w.Watch(&p.Changes); p.Accepts() && p.HasRevision(r.number(hdrRevision)) {
+				return r.start
+			}
+			if p.Log() != nil && p.LedElsewhere() && p.Assignment().Move == nil && p.Assignment().Revision >= r.number(hdrRevision) {
+				return r.drop
+			}
+		} else if a := s.api.member.Lookup(s.Account.Name, r.to.Stream); a != nil && a.ID == id && a.ReplicaOn(s.Env.Net.Self) == nil {
+			return r.drop
+		}
+		return nil
+	}, r.drop)
+}
+
+// number returns a field of the request's header; 0 if it is missing or not a number.
+func (r *request) number(field string) uint64 {
+	n, _ := strconv.ParseUint(string(wire.Field(r.msg.Header, field)), 10, 64)
+	return n
+}
 
 // waits reports whether a call should wait for the next leader if there is none. A call that requests another leader
 // should not.
@@ -162,9 +208,8 @@ func (s *Service) holdForLeader(to *jsapi.Address, m *wire.Msg, b *sublist.Batch
 	if p == nil || p.Log() == nil {
 		return false
 	}
-	who := b.Origin
 	last := false
-	switch _, server := who.(sublist.PeerSink); {
+	switch _, server := b.Origin.(sublist.PeerSink); {
 	case p.LedLast(), idempotent[to.Call] && wire.Field(header, hdrResent) == nil:
 		if p.LedElsewhere() && !p.Log().Between() {
 			return false // that leader has received the call, too
@@ -173,46 +218,8 @@ func (s *Service) holdForLeader(to *jsapi.Address, m *wire.Msg, b *sublist.Batch
 	case p.LedElsewhere(), server && wire.Field(header, hdrResent) == nil:
 		return false
 	}
-	return s.Client.Take(func(m *local.Msg) {
-		r := &request{svc: s, to: to, who: who, msg: m}
-		r.again, r.last = r.start, last
-		if !s.admit() {
-			r.fail(jsapi.ErrClusterNotAvail)
-			return
-		}
-		r.awaitTurn(p)
-	}, m)
-}
-
-// awaitTurn executes the call when this server leads the stream, or sends it again when another one does.
-func (r *request) awaitTurn(p *partition.Partition) {
-	if r.until.IsZero() {
-		r.until = time.Now().Add(leaderWait)
-	}
-	r.later(func(ctx context.Context) {
-		ctx, cancel := context.WithDeadline(ctx, r.until)
-		defer cancel()
-		look := time.NewTicker(turnLook)
-		defer look.Stop()
-		for {
-			select {
-			case <-ctx.Done():
-				r.fail(jsapi.ErrClusterNotAvail) // a client that already has an answer ignores this one
-				return
-			case <-look.C:
-			}
-			elsewhere, here := p.LedElsewhere(), p.IsLeader()
-			switch {
-			case r.last && (here || elsewhere && !p.LedLast()): // the leader in between has handled the call
-				r.svc.counts.open.Add(-1)
-				return
-			case elsewhere:
-				r.resend()
-				return
-			case here:
-				r.again()
-				return
-			}
-		}
+	return s.accept(to, m, b, func(r *request) {
+		r.last = last
+		r.awaitReplica(p)
 	})
 }

@@ -173,7 +173,12 @@ func TestLeaderBeforeItsRoute(t *testing.T) {
 			asked := time.Now()
 			if strings.Contains(w.Call("$JS.API.STREAM.NAMES", ""), `"err_code":10008`) { // otherwise it is the leader
 				refused++
-				time.AfterFunc(time.Second, func() { f.NoInterest.Store(false) })
+				time.AfterFunc(time.Second, func() {
+					f.NoInterest.Store(false)
+					for _, w := range f.All() {
+						w.Account.Notice(">") // as when a route announces its interest
+					}
+				})
 				w.Client.Request("$JS.API.STREAM.NAMES", "reply", nil, nil)
 				time.Sleep(1500 * time.Millisecond)
 				if sent.Load() != 3 {
@@ -184,6 +189,26 @@ func TestLeaderBeforeItsRoute(t *testing.T) {
 		}
 		if refused != 2 {
 			t.Errorf("%d servers refuse the call, and 2 do not lead", refused)
+		}
+	})
+}
+
+// TestResponsesNeedNoTimer: on a network and disks that take no time, so do creating and updating a stream. The
+// response waits for the stream's leader, and is woken by it.
+func TestResponsesNeedNoTimer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := streamtest.NewCluster(t)
+		time.Sleep(10 * time.Second)
+		began := time.Now()
+		for _, name := range []string{"A", "B", "C", "A"} { // one for each server, and a name that is used again
+			f.Create(`{"name":"` + name + `"}`)
+			f.Expect("$JS.API.STREAM.UPDATE."+name, `{"name":"`+name+`","max_msgs":7}`, `"max_msgs":7`)
+			if name == "A" {
+				f.Expect("$JS.API.STREAM.DELETE.A", "", `"success":true`)
+			}
+		}
+		if took := time.Since(began); took >= 10*time.Millisecond {
+			t.Errorf("the calls took %s", took)
 		}
 	})
 }
