@@ -6,17 +6,17 @@ import (
 )
 
 // Clock provides the time of all commands, in ns since 1970. It runs evenly, and approaches the system's clock by at
-// most a tenth of the time that passes. Otherwise, a clock that jumps an hour ahead and back would expire messages, and
-// then delay everything that is due for an hour. Only if the system's clock stays ahead is it believed, as after a
-// suspend. Time never goes back: if the clock was ahead for long, the correct time is approached slowly.
+// most 10 % of the elapsed time. Otherwise, a clock that jumps an hour ahead and back would expire messages, and then
+// delay everything that is due for an hour. It follows a jump only if the system's clock stays ahead, as after a
+// suspend. It never goes back: if it was ahead for long, it approaches the correct time slowly.
 type Clock struct {
 	mu    sync.Mutex
-	began time.Time // with its monotonic reading
-	ran   int64     // how long it had run at the last call
-	last  int64     // the time returned then
+	began time.Time // includes a monotonic reading
+	ran   int64     // the time since began, at the last call
+	last  int64     // the result of the last call
 
-	jumped int64 // when, in terms of ran, the system's clock was first seen ahead; 0 if it is not ahead
-	ahead  int64 // by how much it was ahead of ran then
+	jumped int64 // ran when the system's clock was first seen ahead; 0 if it is not ahead
+	ahead  int64 // the system's time minus ran, at that moment
 
 	skew func() time.Duration // by how much the system's clock is wrong, in simulations
 }

@@ -1,15 +1,15 @@
 package clock
 
-// Timed is an item of an agenda. Its date holds its position there.
+// Timed is an item of a Heap.
 type Timed interface{ Deadline() *Deadline }
 
-// Deadline is when something is due; if it is 0, the item is in no agenda.
+// Deadline holds an item's due time and its position in a Heap. The zero value is in no heap.
 type Deadline struct {
 	at    int64
 	index int
 }
 
-// Heap is a heap of items, earliest first.
+// Heap orders items by their deadlines, earliest first.
 type Heap[T Timed] struct{ items []T }
 
 // Set adds an item, moves it or, with 0, removes it.

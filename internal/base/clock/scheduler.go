@@ -30,11 +30,11 @@ func NewScheduler[T Sleeper](c *Clock, tasks *task.Group) *Scheduler[T] {
 	return &Scheduler[T]{clock: c, tasks: tasks}
 }
 
-// pollInterval is how often the wheel checks the clock while something is due: timers do not run while the system is
+// pollInterval is how often the scheduler checks the clock while it has items: timers do not run while the system is
 // suspended, or when its clock is set.
 const pollInterval = int64(time.Minute)
 
-// Set wakes a stream at a time, instead of the time set before.
+// Set schedules an item for a time, in place of the time set before. 0 removes it.
 func (s *Scheduler[T]) Set(item T, at int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

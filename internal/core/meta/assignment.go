@@ -8,30 +8,30 @@ import (
 	"dunlin/internal/proto/jsapi"
 )
 
-// Assignment is a stream that exists.
+// Assignment describes a stream: its configuration and, in a cluster, its replicas.
 type Assignment struct {
 	ID      raftid.Group        `json:"id"`
 	Account string              `json:"account"`
 	Created time.Time           `json:"created"`
 	Config  *jsapi.StreamConfig `json:"config"`
-	// Deleted: the stream was deleted, but its files may still exist.
+	// Deleted marks a stream whose files may still have to be removed.
 	Deleted bool `json:"deleted,omitempty"`
 
 	// Aside says why the stream is not served: another one has its name or subjects.
 	Aside string `json:"aside,omitempty"`
 
-	// Only for streams of a cluster. Revision counts changes.
+	// Revision counts changes. It and the following fields are only used in a cluster.
 	Revision uint64 `json:"revision,omitempty"`
-	// InitialVoters are the first replicas of a replicated stream's group. Without them, the stream has one replica, and its
-	// log is the journal.
+	// InitialVoters are the first replicas of a replicated stream's group. Without them, the stream has one replica,
+	// and its log is the journal.
 	InitialVoters []ReplicaRef `json:"founders,omitempty"`
-	// Replicas are those that the stream should have. Leaving are others that it still has.
+	// Replicas are the desired replicas. Leaving are the ones that the stream still has besides.
 	Replicas []ReplicaRef `json:"replicas,omitempty"`
 	Leaving  []ReplicaRef `json:"leaving,omitempty"`
 	Left     []ReplicaRef `json:"left,omitempty"` // former replicas that their servers have not deleted yet
-	Move     *Move        `json:"move,omitempty"` // while its replicas differ from those that it should have
+	Move     *Move        `json:"move,omitempty"` // set until the stream has the desired replicas
 	Rescue   *Rescue      `json:"rescue,omitempty"`
-	// MetaIndex is how far this server had read the roster's log when it wrote this entry, and Roster is that log.
+	// MetaIndex is how far this server had applied the log of MetaGroup when it put the assignment in its catalog.
 	MetaIndex uint64       `json:"seen,omitempty"`
 	MetaGroup raftid.Group `json:"roster,omitempty"`
 }
@@ -49,16 +49,14 @@ type Move struct {
 	Placement *jsapi.Placement `json:"placement,omitempty"`
 }
 
-// A stream that has lost most of its replicas for good cannot have a leader. When their servers are removed, the
-// remaining replicas continue with new numbers, as a group of their own, each with the data that it has. They elect the
-// one with the longest log, and treat all of that log as committed. The lost replicas only know the old numbers, so
-// they cannot disturb the new group if they come back after all.
-
-// Rescue records how a stream has continued.
+// Rescue records how a stream continued after it had lost a majority of its replicas for good. When their servers are
+// removed, the remaining replicas form a new group with new numbers, each with the data that it has. They elect the one
+// with the longest log, and treat all of that log as committed. The lost replicas only know the old numbers, so they
+// cannot disturb the new group if they come back after all.
 type Rescue struct {
 	// Term is later than any in which the lost replicas can have taken part.
 	Term uint64 `json:"term"`
-	// Was are the replicas that have continued, with their old numbers.
+	// Was lists the surviving replicas, with their old numbers.
 	Was []ReplicaRef `json:"was"`
 }
 
@@ -73,9 +71,9 @@ func (a *Assignment) origin() []ReplicaRef {
 	return a.Replicas
 }
 
-// IsUnrelatedTo reports whether the roster's entry for a number says nothing about the files that this server has under that
-// number: a store directory was copied, or a rescue has lost the order that placed them here. tracked means that the
-// roster lists former replicas of this server until it has removed them.
+// IsUnrelatedTo reports whether listed, from the metadata, says nothing about this server's files with the same number:
+// a store directory was copied, or a rescue has lost the command that placed them here. tracked means that the metadata
+// lists this server's former replicas until it has removed them.
 func (a *Assignment) IsUnrelatedTo(listed *Assignment, self raftid.Node, tracked bool) bool {
 	switch {
 	case a.Deleted:
@@ -130,8 +128,8 @@ func (a *Assignment) Locations() map[raftid.Node]raftid.Node {
 	return servers
 }
 
-// SettingsRevision is the revision that the entry's settings have in the stream's log. It starts at 1, because 0 means
-// unknown. Outside a cluster, revisions are not counted.
+// SettingsRevision is the revision that the assignment's settings have in the stream's log. It starts at 1, because 0
+// means unknown. Outside a cluster, revisions are not counted.
 func (a *Assignment) SettingsRevision() uint64 {
 	if a.Replicas == nil {
 		return 0
@@ -139,7 +137,7 @@ func (a *Assignment) SettingsRevision() uint64 {
 	return a.Revision + 1
 }
 
-// SameRevision reports whether an entry of the catalog is the same as one of the roster.
+// SameRevision reports whether an assignment in the catalog matches want, from the metadata.
 func (a *Assignment) SameRevision(want *Assignment) bool {
 	return a.Revision == want.Revision && a.Aside == want.Aside && slices.Equal(a.Replicas, want.Replicas) && slices.Equal(a.Leaving, want.Leaving)
 }

@@ -18,11 +18,11 @@ import (
 	"dunlin/internal/engine/replica"
 )
 
-// Group is the catalog's own log. The numbers of streams are random 64-bit values.
+// Group is the catalog's own log. Streams have random 64-bit numbers.
 const Group journal.ID = 1
 
-// A magic begins the file from which the catalog's log continues. Versions that would serve a replicated stream on its
-// own refuse a folder with the second one.
+// The file begins with a magic. replicatedMagic keeps out old versions, which would serve a replicated stream on their
+// own.
 const (
 	catalogMagic    = "dunlin catalog 1\n"
 	replicatedMagic = "dunlin catalog 2\n"
@@ -30,7 +30,7 @@ const (
 
 const catalogFile = "catalog"
 
-// Catalog lists the streams of a server. Its commands are entries: the last entry for a number counts.
+// Catalog lists the streams of a server. Each command is an assignment, and the last one for a stream counts.
 type Catalog struct {
 	fs  disk.FS
 	dir string
@@ -40,13 +40,13 @@ type Catalog struct {
 
 	mu      sync.Mutex
 	entries map[journal.ID]*meta.Assignment
-	last    journal.ID // the last deleted stream passed to forget that is still listed
+	last    journal.ID // the deleted stream that Forget has kept
 	applied uint64
 	changed bool // since the file was last written
-	// replicated: there has been a replicated stream since the start.
+	// replicated is set once a replicated stream has been put since the start.
 	replicated    bool
-	unlisted      []*meta.Assignment // see unlisted; it is never modified
-	unlistedValid bool               // it is current
+	unlisted      []*meta.Assignment // the cached result of Unlisted; never modified
+	unlistedValid bool
 	waiting       map[journal.Position]chan error
 	early         map[journal.Position]bool // committed before Propose returned
 	failed        error
@@ -140,7 +140,7 @@ func (c *Catalog) Put(a *meta.Assignment) error {
 	return <-done
 }
 
-// markReplicated writes the file with the other magic before the first replicated stream is added.
+// markReplicated writes the file with replicatedMagic before the first replicated stream is added.
 func (c *Catalog) markReplicated(a *meta.Assignment) error {
 	c.mu.Lock()
 	first := a.InitialVoters != nil && !c.replicated
@@ -154,7 +154,7 @@ func (c *Catalog) markReplicated(a *meta.Assignment) error {
 	return nil
 }
 
-// Select returns the entries that match.
+// Select returns the assignments that match.
 func (c *Catalog) Select(matches func(*meta.Assignment) bool) (list []*meta.Assignment) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -166,12 +166,12 @@ func (c *Catalog) Select(matches func(*meta.Assignment) bool) (list []*meta.Assi
 	return list
 }
 
-// List lists the streams of an account that are being served.
+// List returns the streams of an account that are being served.
 func (c *Catalog) List(account string) []*meta.Assignment {
 	return c.Select(func(a *meta.Assignment) bool { return a.Account == account && !a.Deleted && a.Aside == "" })
 }
 
-// LastMetaIndex is how far the entries know a roster.
+// LastMetaIndex returns the highest MetaIndex of the assignments that match.
 func (c *Catalog) LastMetaIndex(wrote func(*meta.Assignment) bool) (index uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -183,8 +183,8 @@ func (c *Catalog) LastMetaIndex(wrote func(*meta.Assignment) bool) (index uint64
 	return index
 }
 
-// Unlisted are the streams that this server had before it belonged to a cluster, and that the roster does not list yet.
-// It is called all the time.
+// Unlisted returns the streams from before this server joined a cluster that are not in the metadata yet. It is called
+// often.
 func (c *Catalog) Unlisted() []*meta.Assignment {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -224,8 +224,8 @@ func (c *Catalog) Get(id journal.ID) *meta.Assignment {
 	return c.entries[id]
 }
 
-// Forget removes a deleted stream whose files are gone, with the next save. The entry that has seen most of the roster
-// is kept: otherwise, after a restart, this server would take old decisions for new ones.
+// Forget removes a deleted stream whose files are gone, with the next Save. The assignment with the highest MetaIndex
+// is kept: otherwise, after a restart, this server would mistake old meta commands for new ones.
 func (c *Catalog) Forget(id journal.ID) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -243,7 +243,7 @@ func (c *Catalog) Forget(id journal.ID) {
 
 func (c *Catalog) path() string { return filepath.Join(c.dir, catalogFile) }
 
-// load reads the file: the magic, a checksum, the applied index, and the entries as JSON.
+// load reads the file: the magic, a checksum, the applied index, and the assignments as JSON.
 func (c *Catalog) load() error {
 	text, err := disk.Read(c.fs, c.path())
 	if errors.Is(err, fs.ErrNotExist) {
@@ -273,7 +273,7 @@ func (c *Catalog) load() error {
 	return nil
 }
 
-// checkNew makes sure that there has been no file yet: if one was lost, all streams would seem to be deleted.
+// checkNew makes sure that a missing file has never existed: if it was lost, all streams would seem to be deleted.
 func (c *Catalog) checkNew() error {
 	list, err := c.fs.List(filepath.Join(c.dir, messagesDirName))
 	if errors.Is(err, fs.ErrNotExist) || err == nil && len(list) == 0 {
@@ -325,10 +325,10 @@ func (c *Catalog) Save() error {
 	return nil
 }
 
-// messagesDirName contains a folder for each stream.
+// messagesDirName contains a directory for each stream.
 const messagesDirName = "messages"
 
-// MessagesDir is the directory of a stream's files, below that of all streams.
+// MessagesDir returns the directory of a stream's files.
 func MessagesDir(dir string, id journal.ID) string {
 	return filepath.Join(dir, messagesDirName, fmt.Sprintf("%016x", uint64(id)))
 }

@@ -6,14 +6,14 @@ import (
 	"dunlin/internal/proto/jsapi"
 )
 
-// In a cluster, clients reach streams with a domain at subjects that contain it. If no nats-server in the cluster has
-// streams, requests without the domain reach them, too. Otherwise, those requests are for nats-server.
+// In a cluster, streams with a domain are reachable at subjects that contain the domain. Requests without it reach them
+// too, unless a nats-server in the cluster has streams: then those requests are for nats-server.
 
-// HasDomain reports whether clients can reach the streams by their domain. A single server leaves that to the mappings of
-// accounts.
+// HasDomain reports whether clients can reach the streams by their domain. A single server uses subject mappings
+// instead.
 func (e *Env) HasDomain() bool { return e.Net != nil && e.Domain != "" }
 
-// prefixes are the prefixes of the API subjects that are served, instead of "$JS.API.".
+// prefixes returns the API prefixes that this server answers, such as "$JS.API.".
 func (e *Env) prefixes() (list []string) {
 	if e.HasDomain() {
 		list = append(list, jsapi.Prefix(e.Domain))
@@ -27,7 +27,7 @@ func (e *Env) prefixes() (list []string) {
 // CallSubject is the subject for an API call by the server itself.
 func (e *Env) CallSubject(subj string) string { return e.Addresses(subj)[0] }
 
-// Addresses are the subjects at which messages for subj arrive, if it belongs to the API or to a bucket.
+// Addresses returns the subjects at which messages for subj arrive. Only API and bucket subjects depend on the domain.
 func (e *Env) Addresses(subj string) (list []string) {
 	plain := jsapi.Prefix("")
 	rest, isCall := strings.CutPrefix(subj, plain)
@@ -43,7 +43,7 @@ func (e *Env) Addresses(subj string) (list []string) {
 	return list
 }
 
-// apiOf is the prefix for API requests that corresponds to external in the configuration of a source.
+// apiOf returns the API prefix for a source whose configuration names the prefix external.
 func (e *Env) apiOf(external string) string {
 	n := e.Neighbour.Load()
 	switch {
@@ -63,8 +63,8 @@ func (t *Tenant) replyScope() string {
 	return ""
 }
 
-// replyScopes are the scopes at which acknowledgements are accepted, including those for deliveries from before Beside
-// was called.
+// replyScopes returns the scopes at which acknowledgements are accepted, also for deliveries from before there was a
+// Neighbour.
 func (t *Tenant) replyScopes() []string {
 	if t.named == "" || t.Env.Neighbour.Load() != nil {
 		return []string{t.named}
@@ -78,8 +78,7 @@ type Neighbour struct {
 	Domain string `json:"domain,omitempty"`
 }
 
-// readdress updates the subjects at which a stream that this server leads receives messages of clients. It runs in the
-// loop.
+// readdress moves the leader's subscriptions to the current API prefixes. It runs in the loop.
 func (p *Partition) readdress() {
 	p.directGets.set(false)
 	p.directGets.updateSubs()

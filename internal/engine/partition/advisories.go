@@ -15,7 +15,7 @@ func NewEvent(kind string) jsapi.Event {
 
 func NewID() string { return jsapi.NewID(rand.IntN) }
 
-// AdviseSystem publishes an event in the system account, if a client subscribes to that.
+// AdviseSystem publishes an event in the system account, if it has a subscriber.
 func (e *Env) AdviseSystem(subject string, event any) {
 	if t := e.SystemTenant(); t != nil && t.Listens(subject) {
 		t.Client.Publish(subject, "", nil, jsapi.Encode(event))
@@ -51,8 +51,8 @@ type advisories struct {
 	lostAt atomic.Int64 // when this server stopped leading; 0 once there is another leader, or the loss was reported
 }
 
-// publishStream publishes an event about a stream in the stream's account, and in the system account with the account's
-// name. event creates it for each of them.
+// publishStream publishes an event in the stream's account and in the system account. event builds it; account is the
+// name to include, which only the system account gets.
 func (ad *advisories) publishStream(subject string, event func(account string) any) {
 	ad.publishBoth(subject+ad.p.Name, event)
 }
@@ -90,8 +90,8 @@ func (ad *advisories) streamLeader() {
 	})
 }
 
-// severalReplicas reports whether a consumer has several replicas from the users' point of view: ephemeral consumers
-// have one, unless the stream keeps messages for them.
+// severalReplicas reports whether users see a consumer as replicated. An ephemeral consumer has one replica, unless the
+// stream keeps messages for it.
 func (ad *advisories) severalReplicas(c *jsapi.ConsumerConfig) bool {
 	replicas := c.Replicas
 	if replicas == 0 && c.Durable == "" && ad.p.replica.Machine.Config().Retention == jsapi.RetainLimits {
@@ -118,7 +118,8 @@ func (ad *advisories) consumerLeader(name string, config *jsapi.ConsumerConfig) 
 // quorumLostAfter is how long a stream that this server has led may have no leader before that is reported.
 const quorumLostAfter = 2 * time.Second
 
-// QuorumLost publishes that a stream has no leader, if most of its servers cannot be reached. It is called periodically.
+// quorumLost publishes that a stream has no leader, if a majority of its servers is unreachable. It is called
+// periodically.
 func (ad *advisories) quorumLost() {
 	p := ad.p
 	since, log := ad.lostAt.Load(), p.Log()
@@ -142,7 +143,7 @@ func (ad *advisories) quorumLost() {
 	p.Do(func() { ad.consumersLost(status) })
 }
 
-// consumersLost does the same for the consumers, which then have no leader either. It runs in the loop.
+// consumersLost publishes that the stream's consumers have lost their quorum, too. It runs in the loop.
 func (ad *advisories) consumersLost(status consensus.Status) {
 	p := ad.p
 	if p.ended != nil {

@@ -16,8 +16,8 @@ const (
 	batchesTotal   = 1000
 	batchMsgs      = 1000
 	batchTimeout   = 10 * time.Second
-	batchBytesMax  = commandBytesMax - 4<<10 // the log still accepts it together with what the command already contains
-	batchingFactor = 4                       // how many times larger the open batches of all streams may be than one inbox
+	batchBytesMax  = commandBytesMax - 4<<10 // leaves room in the log entry for the command's other messages
+	batchingFactor = 4                       // all open batches together may take this many times the size of one inbox
 )
 
 func batchTimeoutOf(b *quota.Batching) time.Duration { return cmp.Or(max(0, b.Timeout), batchTimeout) }
@@ -25,10 +25,10 @@ func batchTimeoutOf(b *quota.Batching) time.Duration { return cmp.Or(max(0, b.Ti
 // openBatches counts the open batches of all streams, and their bytes.
 type openBatches struct {
 	batches, bytes atomic.Int64
-	fast           atomic.Int64 // fast ones
+	fast           atomic.Int64 // the number of fast batches
 }
 
-// batchLimits are the current limits.
+// batchLimits returns the current limits for atomic batches.
 func (e *Env) batchLimits() stream.BatchLimits {
 	b := &e.Quota.Limits().Batching
 	limits := stream.BatchLimits{
@@ -46,21 +46,21 @@ type batching struct {
 	p     *Partition
 	open  stream.Batches
 	fast  stream.FastBatches
-	due   int64 // when one may expire; 0 if none is open
+	due   int64 // when the next batch may expire; 0 if none is open
 	notes []batchNote
 }
 
-// batchNote is something that the loop has to publish about a batch: an answer to one of its messages, with a reply
-// subject, or that the batch was abandoned, with an id. Their text is in the inbox.
+// batchNote is something that the loop has to publish about a batch: a response to reply, or an advisory that the batch
+// id was abandoned. The spans refer to inbox.text.
 type batchNote struct {
 	reply, id span
 	err       *jsapi.Error // nil: the message was accepted
 	abandoned string
-	body      span              // the answer, if there is one
-	done      *stream.FastBatch // it has ended
+	body      span              // the response, if any
+	done      *stream.FastBatch // a fast batch that has ended
 }
 
-// wholeBatch is a batch in a command whose last message requests an answer.
+// wholeBatch is a complete atomic batch in a command, whose publisher waits for an acknowledgement.
 type wholeBatch struct {
 	replyRef
 	id   string
@@ -77,8 +77,8 @@ func (e *Env) countBatches(open *stream.Batches, f func()) {
 	e.openBatches.bytes.Add(int64(open.Bytes() - bytes))
 }
 
-// addAtomic accepts a message with a header if it belongs to an atomic batch. It leaves other messages to the log, and
-// also those that the log will refuse. The caller holds the inbox's lock.
+// addAtomic takes a message that belongs to an atomic batch. It returns false for other messages, and for any that the
+// state machine will refuse anyway. The caller holds the inbox's lock.
 func (bs *batching) addAtomic(w *batch, subject []byte, m *wire.Msg) bool {
 	p := bs.p
 	config := p.Assignment().Config
@@ -121,7 +121,7 @@ func (bs *batching) addAtomic(w *batch, subject []byte, m *wire.Msg) bool {
 	return true
 }
 
-// answer answers messages of atomic batches, and gives up expired batches. It runs in the loop.
+// answer publishes the collected notes, and abandons expired batches. It runs in the loop.
 func (bs *batching) answer(now int64) {
 	p := bs.p
 	w := &p.loop.work
@@ -196,7 +196,8 @@ func (bs *batching) acknowledge(b *batch, out *stream.Outcome) {
 	}
 }
 
-// supportsAtomic reports whether the stream's log may contain batches. A server of the last release would stop at one.
+// supportsAtomic reports whether the stream's log may contain batches. A server of the last release would stop at such
+// a command.
 func (bs *batching) supportsAtomic() bool {
 	return !bs.p.Replicated() || bs.p.env.metadata.Upgraded()
 }

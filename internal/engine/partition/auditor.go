@@ -12,26 +12,25 @@ import (
 	"dunlin/internal/proto/jsapi"
 )
 
-// audit is a message for comparing the replicas of a stream after a command: the leader asks, and each replica answers
-// with its digest.
+// audit is a message for comparing replicas at a log index: the leader asks, and each replica responds with its digest.
 type audit struct {
 	Stream journal.ID     `json:"stream"`
-	From   consensus.Node `json:"from"` // a server
+	From   consensus.Node `json:"from"` // the sending server
 	Index  uint64         `json:"index"`
 	Sum    uint64         `json:"sum"`
 	Answer bool           `json:"answer,omitempty"`
-	// Wrong tells a server that its replica differs from most others.
+	// Wrong tells a server that its replica differs from the majority.
 	Wrong bool `json:"wrong,omitempty"`
 }
 
-// auditTally counts the answers to the leader's last question.
+// auditTally counts the answers to the leader's last request.
 type auditTally struct {
 	audit
 	same    int
 	differs []consensus.Node
 }
 
-// auditor compares the replicas of a partition, and has those that differ replaced.
+// auditor compares the replicas of a partition, and has any that differs replaced.
 type auditor struct {
 	p        *Partition
 	tally    auditTally // the answers to this server's last request, if it leads
@@ -71,7 +70,7 @@ func (e *Env) receiveAudit(body []byte) error {
 	return nil
 }
 
-// start asks the other replicas. It runs in the loop.
+// start requests the digests of the other replicas. It runs in the loop.
 func (au *auditor) start() {
 	p := au.p
 	d, e := p.replica.Digest(), p.env
@@ -86,7 +85,7 @@ func (au *auditor) start() {
 	}
 }
 
-// answer answers the last question, once the command that it is about has been applied.
+// answer responds to the pending request, once its index has been applied.
 func (au *auditor) answer() {
 	p := au.p
 	q := au.pending
@@ -101,7 +100,7 @@ func (au *auditor) answer() {
 	}
 }
 
-// countAnswer adds an answer. If most replicas agree, those that differ need a new copy.
+// countAnswer counts a digest. If a majority agrees, the replicas that differ need a snapshot.
 func (au *auditor) countAnswer(a *audit) {
 	p := au.p
 	t, all := &au.tally, len(p.Assignment().Replicas)
@@ -130,7 +129,7 @@ func (au *auditor) countAnswer(a *audit) {
 
 var errDiffers = errors.New("this replica differs from the others")
 
-// distrust replaces the replica by a copy, unless that has happened since it answered.
+// distrust has the replica replaced by a snapshot, unless that has happened since it answered.
 func (au *auditor) distrust(a *audit) {
 	if au.p.leader == nil && au.answered == a.Index {
 		au.p.replica.Fence(errDiffers)

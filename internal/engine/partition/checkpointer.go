@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// A checkpoint is due after checkpointBytes of commands, to keep restarts short, or when it can free as many bytes
-	// of files. On a small disk, it is a 16th of the disk.
+	// CheckpointBytesMax is the amount of commands, or of space to reclaim, at which a checkpoint is due. It keeps
+	// restarts short. A small disk uses a 16th of its size instead.
 	CheckpointBytesMax = 64 << 20
 	// writersMax is how many checkpoints are written at a time.
 	writersMax = 2
@@ -27,7 +27,7 @@ type checkpointer struct {
 	p         *Partition
 	saveAt    int64 // the earliest time for the next checkpoint, after one has failed
 	lastWork  int64 // when the loop last had something to do
-	idleUntil int64 // when the idle state machine has something to do; 0: never
+	idleUntil int64 // when the state machine of an idle partition is next due; 0: never
 
 	// idleDetail lets monitoring describe an idle partition without opening its files. Any goroutine may read it.
 	idleDetail atomic.Pointer[sysapi.JszStream]
@@ -52,7 +52,7 @@ func (cp *checkpointer) save(now int64) {
 	}
 }
 
-// nextDelivery is when the next consumer has something to do, 0 for never.
+// nextDelivery is when the next consumer timer is due; 0 for never.
 func (cp *checkpointer) nextDelivery() int64 {
 	if cp.p.leader == nil {
 		return 0
@@ -77,7 +77,7 @@ func (cp *checkpointer) Postponed(err error, replayed bool) {
 		cp.saveAt = cp.lastWork + replayAgain
 		return
 	}
-	if !disk.IsFull(err) || !p.env.Quota.Disk.WasFull() { // otherwise the log reports it, once for all streams
+	if !disk.IsFull(err) || !p.env.Quota.Disk.WasFull() { // a full disk is logged once for all streams
 		p.env.Log.Warn(fmt.Sprintf("The checkpoint of stream %q failed, and is tried again; nothing is lost: %v", p.Name, err))
 	}
 }
@@ -98,7 +98,7 @@ func (cp *checkpointer) becomeIdle() {
 	p.out.scratch, p.out.tail, p.out.acks, p.out.replies, p.out.pub = nil, nil, nil, jsapi.Replies{}, nil
 }
 
-// idleAfter is after how much idle time a stream writes a checkpoint and closes its files.
+// idleAfter is how long a stream may be unused before it writes a checkpoint and closes its files.
 func (e *Env) idleAfter() int64 {
 	if e.Quota.Files.Scarce() {
 		return int64(time.Second)
@@ -111,7 +111,7 @@ func (p *Partition) Checkpoint(stopped func()) {
 	p.enqueue(nil, op{run: func() { p.replica.Checkpoint() }, refuse: func(*jsapi.Error) { stopped() }, anywhere: true})
 }
 
-// releaseFiles closes the files of a stream that was just opened, if the others have too many open.
+// releaseFiles closes the files of a stream that was just opened, if file descriptors are scarce.
 func (p *Partition) releaseFiles() {
 	if p.env.Quota.Files.Scarce() && p.replica.Durable() {
 		p.ask(func() {

@@ -8,7 +8,7 @@ import (
 	"dunlin/internal/proto/jsapi"
 )
 
-// close closes a stream whose account may no longer use it. Afterwards, its files contain everything from the log.
+// close ends the partition for the reason why. Afterwards, its files contain everything from the log.
 func (p *Partition) close(why *jsapi.Error) error {
 	p.stepDown(consumer.LeadershipChange, why)
 	p.ended = why
@@ -28,8 +28,8 @@ func (p *Partition) Close() (err error) {
 	return err
 }
 
-// CloseAfter stops the stream from accepting anything, waits for its pending commands, and closes it. Unless last is nil,
-// the loop calls it just before that. If it fails, a stream without a group stays open and continues.
+// CloseAfter stops accepting messages, waits for pending commands, calls last in the loop unless it is nil, and closes
+// the partition. If last fails, an unreplicated partition stays open and continues.
 func (p *Partition) CloseAfter(last func(*replica.Replica) error) error {
 	p.unsubscribe()
 	done := make(chan error, 1)
@@ -41,7 +41,7 @@ func (p *Partition) CloseAfter(last func(*replica.Replica) error) error {
 		if err != nil && !p.Replicated() {
 			p.resume()
 		} else {
-			_ = p.close(jsapi.ErrClusterNotAvail) // it has logged any error
+			_ = p.close(jsapi.ErrClusterNotAvail) // close logs its errors
 			p.Tenant.Forget(p)
 		}
 		done <- err
@@ -69,7 +69,7 @@ func (p *Partition) Delete() {
 	p.ask(p.delete, func(*jsapi.Error) { p.delete() })
 }
 
-// delete ends a deleted stream, and removes its data. It runs in the loop.
+// delete is the part of Delete that runs in the loop.
 func (p *Partition) delete() {
 	if l := p.leader; l != nil {
 		for _, c := range l.consumers() {

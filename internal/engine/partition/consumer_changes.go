@@ -10,8 +10,8 @@ import (
 	"dunlin/internal/proto/jsapi"
 )
 
-// pendingConsumer is a consumer with a change that is not committed yet. Other requests for the consumer wait until it is: two
-// clients that create the same consumer at the same time must get the same one.
+// pendingConsumer is a consumer with an uncommitted change. Other requests for it wait: two clients that create the
+// same consumer at once must get the same one.
 type pendingConsumer struct {
 	config  *jsapi.ConsumerConfig
 	waiting []op
@@ -71,7 +71,7 @@ func (h Handle) PutConsumer(c *jsapi.ConsumerConfig, unnamed, rewind bool, then 
 			}
 		}
 		then(made)
-		p.out.pub.FlushAll() // the client prepares while its first messages are on their way
+		p.out.pub.FlushAll() // so that the client gets ready while its first messages are on their way
 	}, fail)
 }
 
@@ -125,19 +125,19 @@ func (c *Consumer) Resume(at *consumer.Positions, then func(seq uint64), fail fu
 	c.leader.changeConsumer(c.Saved.Config, replica.AppendWhole(replica.ConsumerCommand(c.p.now()), c.Name, &state), func() { then(state.Floor.Stream + 1) }, fail)
 }
 
-// Positions returns how far the consumer is, including what the log does not know yet.
+// Positions returns the consumer's progress, including what is not in the log yet.
 func (c *Consumer) Positions() consumer.Positions { return c.dispatch.Positions() }
 
 // Bound reports whether a client subscribes to the consumer's deliver subject.
 func (c *Consumer) Bound() bool { return c.bound }
 
-// runWaiting executes the requests that were waiting for a consumer, or refuses them if the leader has ended: nobody would
-// answer what they propose.
+// runWaiting executes the requests that were waiting for a consumer, or refuses them if the leader has ended: nobody
+// would answer what they propose.
 func (l *leader) runWaiting(name string) {
 	waiting := l.pendingConsumers[name].waiting
 	delete(l.pendingConsumers, name)
 	for i, o := range waiting {
-		if m := l.pendingConsumers[name]; m != nil { // one of them changes it again
+		if m := l.pendingConsumers[name]; m != nil { // an earlier request has proposed another change
 			m.waiting = append(m.waiting, waiting[i:]...)
 			return
 		}

@@ -18,12 +18,12 @@ type Consumer struct {
 	leader *leader
 
 	dispatch *consumer.Dispatch // nil: the consumer was deleted, or another server leads it
-	prefix   string             // of the reply subjects
+	prefix   string             // the start of its acknowledgement subjects
 	deadline clock.Deadline
-	ready    bool           // it is among the leader's ready
-	inFlight bool           // it is among the leader's inFlight
-	changed  bool           // it has something to report to the log
-	watch    *account.Watch // of the deliver subject
+	ready    bool           // listed in leader.ready
+	inFlight bool           // listed in leader.inFlight
+	changed  bool           // listed in leader.toReport
+	watch    *account.Watch // watches the interest in the deliver subject
 	bound    bool
 }
 
@@ -38,7 +38,7 @@ func (l *leader) consumer(name string) *Consumer {
 	return nil
 }
 
-// consumers are all consumers that deliver.
+// consumers returns all consumers; none if l is nil.
 func (l *leader) consumers() []*Consumer {
 	if l == nil {
 		return nil
@@ -108,7 +108,7 @@ func (c *Consumer) Reset(now int64) {
 // Removed implements replica.Led.
 func (c *Consumer) Removed() { c.end(consumer.ConsumerDeleted) }
 
-// watchInterest notifies the consumer when clients subscribe to its deliver subject, or stop.
+// watchInterest notifies the consumer when clients subscribe to its deliver subject, or unsubscribe.
 func (c *Consumer) watchInterest() {
 	if to := c.Saved.Config.DeliverSubject; to != "" {
 		c.watch = c.p.Tenant.Account.Watch(to, func() { c.p.inbox.noteInterest(c) })
@@ -125,7 +125,7 @@ func (c *Consumer) bind(now int64) {
 	c.wake()
 }
 
-// wake makes the consumer run before the loop ends its current turn.
+// wake makes the consumer run in the loop's current step.
 func (c *Consumer) wake() {
 	if !c.ready {
 		c.ready = true

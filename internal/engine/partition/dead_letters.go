@@ -12,7 +12,7 @@ import (
 	"dunlin/internal/proto/wire"
 )
 
-// publishDeadLetter publishes a message that no client has processed as a dead letter. The answer confirms that it is stored.
+// publishDeadLetter republishes a message that no client has processed. The stream that stores it sends a confirmation.
 func (l *leader) publishDeadLetter(c *Consumer, seq, deliveries uint64, reason string) {
 	p := l.p
 	config := l.replica.Machine.Config()
@@ -30,12 +30,12 @@ func (l *leader) publishDeadLetter(c *Consumer, seq, deliveries uint64, reason s
 	header := []byte("NATS/1.0\r\n")
 	field := func(name, value string) { header = fmt.Appendf(header, "%s: %s\r\n", name, value) }
 	for name, value := range wire.Fields(m.Header) {
-		if !strings.HasPrefix(name, "Nats-") && !strings.HasPrefix(name, "Dunlin-Dead-") { // those would have an effect on the stream
+		if !strings.HasPrefix(name, "Nats-") && !strings.HasPrefix(name, "Dunlin-Dead-") { // these headers would affect the receiving stream
 			field(name, value)
 		}
 	}
 	id := strconv.FormatUint(seq, 10)
-	field(jsapi.HdrMsgID, "dead."+config.Name+"."+c.Name+"."+id) // so that the letter is stored only once
+	field(jsapi.HdrMsgID, "dead."+config.Name+"."+c.Name+"."+id) // so that a retry is deduplicated
 	field(jsapi.HdrDeadReason, reason)
 	field(jsapi.HdrDeadSubject, string(m.Subject))
 	field(jsapi.HdrDeadStream, config.Name)
@@ -45,7 +45,7 @@ func (l *leader) publishDeadLetter(c *Consumer, seq, deliveries uint64, reason s
 	p.Tenant.Client.Publish(c.Saved.Config.DeadLetter(config), l.deadLetterInbox+id+"."+c.Name, append(header, "\r\n"...), m.Body)
 }
 
-// confirmDeadLetter handles the answer to a dead letter.
+// confirmDeadLetter handles the publish acknowledgement of a dead letter.
 func (p *Partition) confirmDeadLetter(m *local.Msg) {
 	var ack jsapi.PubAck
 	tokens := strings.Split(m.Subject, ".")

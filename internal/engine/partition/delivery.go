@@ -109,8 +109,8 @@ func (l *leader) reportNow(now int64) {
 	l.proposeReport(now, proposal{report: true, command: command, confirms: confirms})
 }
 
-// proposeReport proposes a report to the log. If the log has no space, the report is kept, because nobody else has its
-// contents.
+// proposeReport proposes a report to the log. If the log has no space, the report is kept, because the consumers do not
+// report the same changes again.
 func (l *leader) proposeReport(now int64, pr proposal) {
 	at, err := l.replica.Log.Propose(pr.command, journal.Control)
 	if err != nil {
@@ -190,7 +190,7 @@ func headersOnly(header []byte, size int) []byte {
 	return wire.SetField(nil, header, jsapi.HdrMsgSize, strconv.AppendInt(nil, int64(size), 10))
 }
 
-// outlet carries out the decisions of a consumer.
+// outlet implements consumer.Outlet: it carries out the decisions of a consumer.
 type outlet Consumer
 
 func (o *outlet) Deliver(to string, seq uint64, d jsapi.Delivery, pin string) bool {

@@ -10,14 +10,14 @@ import (
 	"dunlin/internal/proto/wire"
 )
 
-// directGets is how the servers of a cluster answer direct gets of a stream. The leader does that. While there is none, the
-// others receive them as one queue group, so that clients wait for the next leader instead of getting an error. A
-// former leader continues for a moment, until all servers know the next one. A follower first asks the leader what has
-// been committed, once for all gets that have arrived in the meantime, and applies that. The client therefore sees
-// everything that was acknowledged before its request.
+// directGets answers the direct gets of a stream. In a cluster, the leader does that. While there is no leader, the
+// followers receive them as a queue group, so that clients wait for the next leader instead of getting an error. A
+// former leader continues until all servers know its successor. A follower first asks the leader for the commit index,
+// once for all waiting gets, and applies up to it. The client therefore sees everything that was acknowledged before
+// its request.
 //
-// In the same way, every server could answer the clients near it. But the question costs more than passing a small
-// message on to the leader and its answer back, for the leader as well.
+// Every server could serve its nearby clients in that way. But asking for the commit index costs more, also for the
+// leader, than forwarding a small request and its response.
 type directGets struct {
 	p            *Partition
 	waitingBytes atomic.Int64 // the size of the unanswered gets
@@ -25,10 +25,10 @@ type directGets struct {
 	mu      sync.Mutex
 	subs    []*sublist.Sub
 	stopped bool      // the stream has ended here
-	queued  *getQueue // to be answered after the next question
+	queued  *getQueue // the gets that wait for the next commit index
 }
 
-// getQueue are waiting direct gets, with their text.
+// getQueue holds waiting direct gets, with their text.
 type getQueue struct {
 	list []get
 	text []byte
@@ -38,7 +38,7 @@ type get struct{ subject, reply, header, body span }
 
 var getQueues = sync.Pool{New: func() any { return new(getQueue) }}
 
-const getsKept = 64 << 10 // bytes of text that a list keeps for the next one
+const getsKept = 64 << 10 // the largest text buffer that returns to the pool
 
 func (g *getQueue) put(text []byte) span {
 	from := uint32(len(g.text))
@@ -52,7 +52,7 @@ func (g *getQueue) add(m *wire.Msg) {
 	g.list = append(g.list, get{g.put(m.Subject), g.put(m.Reply), g.put(m.Body[:m.Header]), g.put(m.Body[m.Header:])})
 }
 
-// size is how much they count towards directWaiting while they wait.
+// size is how much the queue counts towards directWaiting.
 func (g *getQueue) size() int64 { return int64(len(g.text) + directSize*len(g.list)) }
 
 func (g *getQueue) free() {
@@ -106,7 +106,7 @@ func (d *directGets) set(on bool) {
 	p.Tenant.Account.Tell(false)
 }
 
-// stop ends it permanently.
+// stop unsubscribes until resubscribe is called.
 func (d *directGets) stop() {
 	d.mu.Lock()
 	d.stopped = true
@@ -185,7 +185,7 @@ func (d *directGets) answerLatest(g *getQueue) {
 	})
 }
 
-// answerOp answers them from the loop.
+// answerOp returns the operation that answers g in the loop.
 func (d *directGets) answerOp(g *getQueue) op {
 	return op{
 		run: func() {
@@ -229,8 +229,8 @@ func (d *directGets) answerGet(g *getQueue, one *get) {
 	p.reader.direct(reply, &q)
 }
 
-// forwardGets passes direct gets to another server that has the stream, because this one is too far behind, or has damaged
-// files. Without a leader, no server can answer. It runs in the loop.
+// forwardGets passes direct gets to another server that has the stream, because this one is too far behind, or has
+// damaged files. Without a leader, no server can answer. It runs in the loop.
 func (d *directGets) forwardGets(g *getQueue) {
 	p := d.p
 	defer g.free()
@@ -262,7 +262,7 @@ func (d *mirrorSink) Deliver(run []wire.Msg, sub *sublist.Sub, b *sublist.Batch)
 	return p.directGets.Deliver(run, sub, b)
 }
 
-// directWaiting limits the unanswered direct gets, in bytes: their bodies, plus a fixed amount for each.
+// directWaiting limits the bytes of unanswered direct gets. Each counts as its text plus directSize.
 const (
 	directWaiting = 16 << 20
 	directSize    = 256
@@ -301,9 +301,8 @@ func (d *directGets) getDirect(to *jsapi.Address, who sublist.Sink, m *wire.Msg)
 	return true
 }
 
-// getLast answers a direct get whose subject contains the requested subject, which clients of key-value buckets send
-// all the time. It runs on the requester's goroutine if the loop is idle, and allocates nothing. It returns false if
-// the loop has to answer.
+// getLast answers a direct get for the last message of a subject, the usual read of a key-value bucket. It runs on the
+// requester's goroutine if the loop is idle, and allocates nothing. It returns false if the loop has to answer.
 func (d *directGets) getLast(subj []byte, m *wire.Msg, b *sublist.Batch) bool {
 	p := d.p
 	if len(m.Reply) == 0 || !p.Assignment().Config.AllowDirect || !servesLevel(m) || !p.inbox.borrowLoop(b.Origin) {

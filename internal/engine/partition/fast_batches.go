@@ -10,13 +10,12 @@ import (
 	"dunlin/internal/proto/wire"
 )
 
-// Fast batches: their messages go through the log like any others, but the client gets only a few acknowledgements for
-// them.
+// The messages of a fast batch go through the log like any others, but only a few of them are acknowledged.
 
 const (
 	fastOpen  = 1000
 	fastTotal = 50_000
-	fastHeld  = 8 << 20 // bytes of messages per stream that wait for the one before
+	fastHeld  = 8 << 20 // bytes of messages per stream that may wait for their predecessor's result
 )
 
 // fastMember is a message of a fast batch in a command.
@@ -26,7 +25,7 @@ type fastMember struct {
 	number uint64
 }
 
-// fastRun is common to all messages that a client passes at once.
+// fastRun caches the time and the limits for the messages of one call of inbox.Deliver.
 type fastRun struct {
 	now    int64 // 0: not read yet
 	limits stream.FastLimits
@@ -116,7 +115,7 @@ func (e *Env) countFast(n int) {
 	}
 }
 
-// answerFast leaves the answers to a message of a fast batch to the loop.
+// answerFast queues the responses to a message of a fast batch for the loop.
 func (bs *batching) answerFast(reply []byte, step *stream.FastStep) {
 	in := &bs.p.inbox
 	if len(in.text) > inputBytesMax || step.Refused == nil && step.Done == nil && len(step.Answers) == 0 {
@@ -134,8 +133,8 @@ func (bs *batching) answerFast(reply []byte, step *stream.FastStep) {
 	}
 }
 
-// appliedFast records the results of the messages of fast batches in a command, and releases those that were waiting
-// for it. why is nil if the command is in the log.
+// appliedFast records the results of the messages of fast batches in a command, and releases the messages that were
+// held for them. why is nil if the command is in the log.
 func (bs *batching) appliedFast(b *batch, out *stream.Outcome, why *jsapi.Error) {
 	if len(b.fast) == 0 {
 		return

@@ -18,22 +18,22 @@ import (
 	"dunlin/internal/proto/wire"
 )
 
-// inputBytesMax limits the letters that wait for the loop.
+// inputBytesMax limits the consumer inputs and batch notes that wait for the loop.
 const inputBytesMax = 8 << 20
 
 // batch is the command that collects messages until it is proposed, with the reply subjects of their publishers.
 type batch struct {
 	command []byte
-	within  []byte // the command, if the account is nearly full
+	within  []byte // the command with a size limit, if the account is nearly full
 	n       uint32
 	acks    []replyRef // in the order of the messages
 	replies []byte
-	refused []replyRef // those that arrived when the inbox was full
+	refused []replyRef // messages that arrived when the inbox was full
 	fast    []fastMember
 	whole   []wholeBatch
 }
 
-// replyRef is a request for an answer to message n of a batch.
+// replyRef locates the reply subject of message n in batch.replies.
 type replyRef struct{ n, from, to uint32 }
 
 var batches = sync.Pool{New: func() any { return new(batch) }}
@@ -41,11 +41,11 @@ var batches = sync.Pool{New: func() any { return new(batch) }}
 // commandHead is the size of a command without messages.
 var commandHead = len(stream.Begin(nil, stream.KindAppend, 0))
 
-// pooledBatchMax is the most memory that a batch keeps for the next one.
+// pooledBatchMax is the size of the largest batch that returns to the pool.
 const pooledBatchMax = 4 << 20
 
-// commandBytesMax is the size from which on a command accepts no more messages: even with the largest message, the log still
-// accepts it.
+// commandBytesMax is the size at which a command takes no more messages, so that even the largest one still fits the
+// log.
 const commandBytesMax = journal.BodyMax / 2
 
 func newBatch() *batch {
@@ -71,8 +71,8 @@ func (b *batch) addReply(n uint32, reply []byte) replyRef {
 
 func (b *batch) reply(w replyRef) []byte { return b.replies[w.from:w.to] }
 
-// consumerInput is a client's message to a consumer: an acknowledgement, a request for messages, or an answer to flow control.
-// Its text is in the inbox.
+// consumerInput is a client's message to a consumer: an acknowledgement, a request for messages, or an answer to flow
+// control. The spans refer to inbox.text.
 type consumerInput struct {
 	kind                         inputKind
 	of                           jsapi.Delivery
@@ -112,8 +112,8 @@ type inbox struct {
 
 	mu           sync.Mutex
 	active       bool // the loop is running, or another goroutine is doing its work
-	called       bool // there has been work for the loop since another goroutine began to do its work
-	waiting      bool // the loop's goroutine is waiting to be called
+	called       bool // work has arrived since borrowLoop
+	waiting      bool // the loop's goroutine is waiting on woken
 	ending       bool // the log has been closed, and no longer answers
 	flushPending bool // a publisher has promised to flush
 	closed       bool
@@ -121,14 +121,14 @@ type inbox struct {
 	batch           *batch // nil if no messages are waiting
 	held            int64  // bytes of messages that were accepted but not applied yet
 	inputs          []consumerInput
-	text            []byte         // of the letters and notes
+	text            []byte         // holds the spans of inputs and batch notes
 	copies          sourcing.Queue // messages of other streams
 	ops             []op
 	commits         []commit
-	term            *uint64              // in which this server leads the stream, 0 if it does not; nil: unchanged
-	failed          error                // of the log
-	known           map[string]*Consumer // by name, for letters
-	interestChanged []*Consumer          // whose deliver subject clients have subscribed to, or unsubscribed from
+	term            *uint64              // the term in which this server leads, or 0; nil: unchanged
+	failed          error                // the log's error
+	known           map[string]*Consumer // the consumers that accept inputs, by name
+	interestChanged []*Consumer          // consumers whose deliver subject has gained or lost subscribers
 	timerFired      bool
 	writers         writers
 }
@@ -140,7 +140,7 @@ type op struct {
 	run     func()
 	refuse  func(*jsapi.Error)
 	passive bool // for monitoring: it does not keep an idle stream from closing its files
-	// anywhere: it needs no leader.
+	// anywhere lets a follower run it, too.
 	anywhere bool
 }
 
@@ -149,14 +149,14 @@ func (o op) isWork() bool { return !o.passive }
 // writers remembers the most recent publishers: a client that reads its own messages has to wait until they are
 // applied.
 type writers struct {
-	batch  uint64 // number of the current one
+	batch  uint64 // the number of the current batch
 	last   []writer
 	others uint64 // the last batch with a message of any other publisher
 }
 
 type writer struct {
 	who   sublist.Sink
-	batch uint64 // the last one with a message of this publisher
+	batch uint64 // the last batch with a message of this publisher
 }
 
 func (w *writers) note(who sublist.Sink) {
@@ -238,11 +238,11 @@ func (in *inbox) Deliver(run []wire.Msg, sub *sublist.Sub, b *sublist.Batch) int
 	return len(run)
 }
 
-// stored is the part of a header that a stream stores: neither the client that sent the message from another account,
-// nor a status, which would have a different meaning for the clients that read it.
+// stored returns the part of a header that a stream stores. It drops the information about a client of another account,
+// and any status, which readers would misinterpret.
 //
-// A header with fields for the stream gets its empty line if it lacks one. The state machine may add a field after it has
-// checked the others, and that would otherwise become part of the last value.
+// A header with Nats- fields gets its final empty line if it lacks one. Otherwise, a field that the state machine adds
+// after its checks would become part of the last value.
 func stored(header []byte) []byte {
 	const version, end = "NATS/1.0", "\r\n"
 	if len(header) == 0 {
@@ -318,8 +318,8 @@ func (in *inbox) HoldBack(ctx context.Context, by int64, brief bool) (late bool)
 	return in.held > in.p.env.BufferedBytes/4*3
 }
 
-// stopWaiting stops the loop from waiting for the log, which has been closed: without a majority, it would never report what
-// happened to a message.
+// stopWaiting stops the loop from waiting for the log, which has been closed: without a majority, it would never report
+// what happened to a message.
 func (in *inbox) stopWaiting() {
 	in.mu.Lock()
 	defer in.mu.Unlock()
@@ -346,8 +346,8 @@ func (in *inbox) wake() {
 	}
 }
 
-// borrowLoop lets a client's goroutine do a short piece of the loop's work, until returnLoop. It returns false if there is
-// other work for the loop, or if something that the client has published is not applied yet.
+// borrowLoop lets a client's goroutine do a short piece of the loop's work, until returnLoop. It returns false if there
+// is other work for the loop, or if something that the client has published is not applied yet.
 func (in *inbox) borrowLoop(who sublist.Sink) bool {
 	in.mu.Lock()
 	defer in.mu.Unlock()
@@ -370,8 +370,7 @@ func (in *inbox) returnLoop() {
 	in.mu.Unlock()
 }
 
-// seal waits until no goroutine is standing in for the loop, and prevents it from now on. The loop has ended
-// permanently.
+// seal waits until no goroutine has borrowed the loop, and prevents borrowing from now on. The loop has ended for good.
 func (in *inbox) seal() {
 	in.mu.Lock()
 	defer in.mu.Unlock()
@@ -387,8 +386,8 @@ func (in *inbox) Leads(term uint64) {
 	in.wake()
 }
 
-// takeTerm returns the new term to a stream that is being opened. That alone does not start the loop, unless it first
-// has to apply commands.
+// takeTerm returns the new term while a partition is being opened, so that the loop need not start for it. It returns
+// nil if the loop has to apply commands first.
 func (in *inbox) takeTerm() *uint64 {
 	in.mu.Lock()
 	defer in.mu.Unlock()
@@ -428,7 +427,7 @@ func (in *inbox) noteInterest(c *Consumer) {
 	in.wake()
 }
 
-// setKnown makes the stream accept letters to a consumer, or refuse them.
+// setKnown makes the stream accept inputs for a consumer, or refuse them.
 func (in *inbox) setKnown(c *Consumer, there bool) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
@@ -442,7 +441,7 @@ func (in *inbox) setKnown(c *Consumer, there bool) {
 	}
 }
 
-// addInput adds a letter to a consumer to the stream's inbox.
+// addInput queues a client's message to a consumer. It returns false if the consumer is unknown or the inbox is full.
 func (in *inbox) addInput(kind inputKind, of jsapi.Delivery, consumer []byte, m *wire.Msg, b *sublist.Batch) bool {
 	in.mu.Lock()
 	defer in.mu.Unlock()

@@ -103,7 +103,7 @@ func (p *Partition) ConsumersBeyond(limits jsapi.ConsumerLimits) (names []string
 	return names
 }
 
-// ClusterInfo describes which server leads the stream, and how far the others are; nil if this server is not in a cluster.
+// ClusterInfo describes the stream's leader and the progress of its followers; nil if this server is not in a cluster.
 func (p *Partition) ClusterInfo() *jsapi.ClusterInfo {
 	e := p.env
 	if e.Net == nil {
@@ -128,7 +128,7 @@ func (p *Partition) ClusterInfo() *jsapi.ClusterInfo {
 	return info
 }
 
-// consumerClusterInfo does the same for a consumer, which may ask for fewer replicas than its stream has.
+// consumerClusterInfo is ClusterInfo for a consumer, which may ask for fewer replicas than its stream has.
 func (p *Partition) consumerClusterInfo(c *jsapi.ConsumerConfig) *jsapi.ClusterInfo {
 	info := p.ClusterInfo()
 	if info != nil && c.Replicas > 0 && len(info.Replicas) >= c.Replicas {
@@ -167,14 +167,14 @@ func (c *Consumer) Info(answers bool) *jsapi.ConsumerInfo {
 	return i
 }
 
-// visible are the consumers that users can see, by name. It runs in the loop.
+// visible returns the consumers that users can see, by name. It runs in the loop.
 func (l *leader) visible() []*Consumer {
 	list := slices.DeleteFunc(l.consumers(), func(c *Consumer) bool { return c.Saved.Config.Direct })
 	slices.SortFunc(list, func(a, b *Consumer) int { return strings.Compare(a.Name, b.Name) })
 	return list
 }
 
-// ConsumerScope is what the rules for consumers have to know about the stream.
+// ConsumerScope returns what is needed to validate a consumer's configuration.
 func (h Handle) ConsumerScope(pedantic bool) *jsapi.ConsumerScope {
 	p := h.p
 	l, limits := p.env.Quota.Limits(), p.Tenant.Limits().For(p.replica.Machine.Config().Replicas)

@@ -23,37 +23,37 @@ type leader struct {
 	replica   *replica.Replica
 	term      uint64
 	proposals []proposal
-	batches   int          // how many of them contain messages
+	batches   int          // how many proposals contain messages
 	stopping  func()       // called when no command is pending any more; nil unless the leader is stopping
 	ended     *jsapi.Error // why nothing can be proposed any more; nil while this server leads
 
 	confirming bool   // the meta group is being asked for the latest revision of the settings
-	confirmed  uint64 // its answer; 0 until there is one
+	confirmed  uint64 // the meta group's response; 0 until there is one
 
 	timers           clock.Heap[*Consumer]
-	ready            []*Consumer // those that have something to do
-	spare            []*Consumer // memory for the next ones
-	inFlight         []*Consumer // those that have messages in flight
-	inactive         []*Consumer // those that have been unused for too long
+	ready            []*Consumer // consumers with something to do
+	spare            []*Consumer // a buffer that alternates with ready
+	inFlight         []*Consumer // consumers with unacknowledged messages
+	inactive         []*Consumer // consumers that have been unused for too long
 	pendingConsumers map[string]*pendingConsumer
 
-	toReport  []*Consumer // those that have something to report
+	toReport  []*Consumer // consumers with changes that are not in the log
 	reporting int         // how many reports are pending
 	reportAt  int64
 	delayed   proposal // a report, with its command, for which the log had no space
 	confirms  []byte   // reply subjects, each preceded by its length
 
-	ticking bool  // the log is being told that time has passed
-	tickAt  int64 // not earlier: it has just been told, or had no space
+	ticking bool  // a tick is pending
+	tickAt  int64 // the earliest time for the next tick
 
-	subs []*sublist.Sub // see reach
+	subs []*sublist.Sub // see subscribeAPI
 
 	sources             []*sourcing.Source
-	deadLetterSub       *local.Subscription // for answers to dead letters; nil until there is one
-	deadLetterInbox     string              // the prefix of its subjects
-	deadLetterConsumers []*Consumer         // those that use dead letters, updated once a second
+	deadLetterSub       *local.Subscription // receives confirmations; nil before the first dead letter
+	deadLetterInbox     string              // the prefix of deadLetterSub's subjects
+	deadLetterConsumers []*Consumer         // updated once a second
 	deadLetterUntil     int64
-	deadLetterIndex     uint64 // the command before the last one that made messages expire
+	deadLetterIndex     uint64 // the applied index at which the clock was last read
 
 	orphans        orphans
 	orphanSubjects []string // deliver subjects for awaitOrphans
@@ -62,8 +62,8 @@ type leader struct {
 // proposal is a pending command, with the clients that wait for it.
 type proposal struct {
 	at       journal.Position
-	batch    *batch // of messages, if any
-	number   uint64 // of the batch
+	batch    *batch // nil unless the command contains messages
+	number   uint64 // the batch's number
 	then     func(stream.Result)
 	report   bool
 	command  []byte                // only while it waits for space in the log
@@ -88,8 +88,8 @@ func (p *Partition) becomeLeader(term uint64) {
 	l.subscribeAPI()
 }
 
-// subscribeAPI subscribes to the messages of clients to consumers, in a cluster. Only the leader does that, so other servers
-// do not receive them.
+// subscribeAPI subscribes to acknowledgements, flow control and pull requests, so that a cluster routes them to the
+// leader only.
 func (l *leader) subscribeAPI() {
 	t, name := l.p.Tenant, l.p.Name
 	if t.Env.Net == nil {
@@ -114,7 +114,7 @@ func (l *leader) subscribeAPI() {
 	t.Account.Tell(false)
 }
 
-// unsubscribeAPI undoes reach.
+// unsubscribeAPI undoes subscribeAPI.
 func (l *leader) unsubscribeAPI() {
 	if l.subs == nil {
 		return

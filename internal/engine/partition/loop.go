@@ -27,23 +27,23 @@ type loop struct {
 
 // run is the loop. It ends when there is nothing left to do.
 func (lp *loop) run(context.Context) {
-	runtime.Gosched() // so that others whose messages have already arrived share the first command, and its sync
+	runtime.Gosched() // lets more publishers share the first command, and its sync
 	for lp.step() {
 	}
 }
 
 // work is what the loop has taken out of the inbox.
 type work struct {
-	batch           *batch // to be proposed, nil if there is none or earlier ones are pending
-	number          uint64 // of the batch
+	batch           *batch // the next batch to propose; nil if there is none, or the log has enough
+	number          uint64 // the batch's number
 	commits         []commit
 	inputs          []consumerInput
-	text            []byte // of the letters and notes
+	text            []byte // holds the spans of inputs and notes
 	notes           []batchNote
 	batchDeadline   int64 // see batching.due
 	copies          sourcing.Queue
 	interestChanged []*Consumer
-	term            *uint64 // in which this server leads the stream from now on, 0 if it does not; nil: unchanged
+	term            *uint64 // the term in which this server leads, or 0; nil: unchanged
 	failed          error
 	timerFired      bool
 }
@@ -63,7 +63,7 @@ func (lp *loop) awaitWork() bool {
 			lp.p.inbox.woken.Wait()
 		}
 		in.mu.Unlock()
-		runtime.Gosched() // as at the beginning
+		runtime.Gosched() // as in run
 		in.mu.Lock()
 	}
 	return true
@@ -76,7 +76,7 @@ func (lp *loop) batchesInLog() int {
 	return lp.p.leader.batches
 }
 
-// collect is take without waiting.
+// collect moves the contents of the inbox to lp.work, and reports whether there is anything to do.
 func (lp *loop) collect() bool {
 	p := lp.p
 	in, w := &p.inbox, &lp.work
@@ -99,7 +99,7 @@ func (lp *loop) collect() bool {
 	return in.active
 }
 
-// step takes everything that is waiting, and does it.
+// step does all waiting work. It returns false if there was none.
 func (lp *loop) step() bool {
 	p := lp.p
 	if !lp.awaitWork() {
@@ -320,7 +320,7 @@ func (lp *loop) schedule() {
 		}
 	}
 	sooner(p.checkpointer.idleAt())
-	if l := p.leader; l != nil && !p.declines() { // otherwise it does none of that
+	if l := p.leader; l != nil && !p.declines() { // only an active leader has these timers
 		sooner(lp.work.batchDeadline)
 		sooner(l.timers.Next())
 		sooner(l.reportAt)

@@ -15,7 +15,7 @@ type outbox struct {
 	pub     *broker.Publisher // nil while the partition is idle
 	refused atomic.Uint64     // how many publishes were answered with an error; any goroutine may read it
 	prefix  []byte            // the text with which every acknowledgement begins
-	acks    []byte            // acknowledgements that wait for more to the same client
+	acks    []byte            // acknowledgements that are collected for delivery in runs
 	replies jsapi.Replies
 	scratch []byte
 	tail    []byte

@@ -5,21 +5,20 @@ import (
 	"time"
 )
 
-// pacer makes a copy leave more than half of the time to publishers, of any stream: they need the same disk and
-// processor.
+// pacer slows a snapshot down, so that publishers of all streams keep more than half of the disk's and the CPU's time.
 type pacer struct {
-	syncs func() (n int64, took time.Duration) // of the journal, since its start: publishers wait for them
+	syncs func() (n int64, took time.Duration) // the journal's syncs so far, for which publishers wait
 
-	began      time.Time // of the last piece
+	began      time.Time // when the current piece began
 	synced     int64
 	syncTime   time.Duration
 	used       time.Time     // when the journal was last seen to sync
-	sync       time.Duration // how long one took then
+	sync       time.Duration // how long a sync took then
 	next, last uint64        // the sequence that was to be sent next, and the last existing one
 }
 
 const (
-	pauseMax       = 10 * time.Millisecond // at most, after each piece
+	pauseMax       = 10 * time.Millisecond // the longest pause after a piece
 	publishersIdle = time.Second           // without a sync for that long, there are no publishers to disturb
 )
 
@@ -30,8 +29,8 @@ func newPacer(syncs func() (int64, time.Duration)) *pacer {
 }
 
 // wait is called after each piece, with the sequence to be sent next and the last existing one. It waits for as long as
-// the piece and a sync took, but not if the other server would hardly catch up: that has to receive at least twice as
-// much as is being published.
+// the piece and a sync took, unless the receiver would hardly catch up: it must get at least twice as much as is being
+// published.
 func (p *pacer) wait(ctx context.Context, next, last uint64) error {
 	now := time.Now()
 	synced, syncTime := p.syncs()

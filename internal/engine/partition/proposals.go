@@ -24,7 +24,7 @@ const tickEvery = int64(100 * time.Millisecond)
 // reportAgain is when to try again if the log had no space for a report or the time.
 const reportAgain = int64(time.Second)
 
-// tick tells the log that time has passed, if something is due.
+// tick writes the current time to the log, if the state machine has something due.
 func (l *leader) tick(now int64) {
 	if at, ok := l.replica.Machine.Due(); !ok || max(at, l.tickAt) > now || l.ticking {
 		return
@@ -149,7 +149,7 @@ func (l *leader) committed(c *commit) {
 	}
 }
 
-// acksBytes of acknowledgements are collected before they are delivered.
+// acksBytes is how many bytes of acknowledgements are collected before they are delivered.
 const acksBytes = 8 << 10
 
 // acknowledge answers the publishers of a batch that is durable and applied: with the sequence of their message, or

@@ -18,7 +18,7 @@ const (
 	endOfBatch = "204 EOB"
 )
 
-// directSubjectsMax is for how many subjects one request may get the last messages.
+// directSubjectsMax limits the subjects whose last messages one request may get.
 const directSubjectsMax = 1024
 
 // reader finds the stored messages that clients ask for.

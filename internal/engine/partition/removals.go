@@ -7,7 +7,7 @@ import (
 	"dunlin/internal/proto/jsapi"
 )
 
-// removeMsgs is about how many messages a command removes if there are many. That takes a few milliseconds.
+// removeMsgs is roughly the limit of messages that one command removes. That takes a few milliseconds.
 const removeMsgs = 1 << 14
 
 // purgeRun is a purge that a client is waiting for. If it removes many messages, it takes several commands, and
@@ -64,8 +64,8 @@ func (l *leader) purgeStep(p *purgeRun) (before uint64, more bool) {
 	return before, true
 }
 
-// configure proposes the settings of the entry that wanted returns. If lower limits remove many messages, the limits are lowered in
-// steps, and publishers are served in between.
+// configure proposes the settings of the assignment that wanted returns. If lower limits would remove many messages,
+// they are lowered in steps, and publishers are served in between.
 func (l *leader) configure(kind journal.Kind, wanted func() *meta.Assignment, then func(stream.Result)) error {
 	a := wanted()
 	now, config := l.p.now(), *a.Config

@@ -12,15 +12,15 @@ import (
 	"dunlin/internal/engine/replica"
 )
 
-// A damaged replica repeats its request for a copy after repairRetryMin, then at intervals that double up to repairRetryMax:
-// right after a start, the leader may not be connected yet.
+// A damaged replica repeats its request for a snapshot after repairRetryMin, then at intervals that double up to
+// repairRetryMax: right after a start, the leader may not be connected yet.
 const (
 	repairRetryMin = 250 * time.Millisecond
 	repairRetryMax = 10 * time.Second
 )
 
-// repair asks the others for a copy, until the damaged replica has one. The frame contains the stream's group and the
-// number of the replica, little endian.
+// repair requests a snapshot until the damaged replica has one. The frame contains the stream's group and the replica's
+// number, little endian.
 func (sn *snapshots) repair(ctx context.Context) {
 	p := sn.p
 	e := p.env
@@ -73,7 +73,7 @@ func (sn *snapshots) handleDamage(now int64) {
 	}
 }
 
-// repairOther sends a copy to a damaged replica, if this server leads the stream.
+// repairOther sends a snapshot to a damaged replica, if this server leads the stream.
 func (e *Env) repairOther(body []byte) error {
 	if len(body) != 16 {
 		return peerrpc.ErrSection

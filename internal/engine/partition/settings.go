@@ -13,13 +13,13 @@ import (
 	"dunlin/internal/proto/jsapi"
 )
 
-// A replicated stream has its configuration twice: in the roster, and as settings in its own log. A server may be
+// A replicated stream has its configuration twice: in the metadata, and as settings in its own log. A server may be
 // behind in one log and current in the other, and older limits would remove acknowledged messages. So settings carry
-// their revision, and a leader proposes its entry only if that is at least as new as the settings in the log. If the log
-// has settings without a revision, the leader first asks the meta group for the latest one.
+// their revision, and a leader proposes its assignment only if that is at least as new as the settings in the log. If
+// the log has settings without a revision, the leader first asks the meta group for the latest one.
 //
 // A leader has applied all commands of earlier terms, so this check keeps older settings out of the log. Replicas apply
-// whatever is in the log, which keeps those of different versions equal.
+// whatever is in the log, so they stay equal even if they run different versions.
 
 // confirmAgain is how long a leader waits before it asks the meta group again.
 const confirmAgain = time.Second
@@ -30,7 +30,8 @@ type settings struct {
 	loggedRevision atomic.Uint64 // the revision in the log when the leader last checked; any goroutine may read it
 }
 
-// isLatest reports whether an entry is known to be at least as new as the settings in the log. It runs in the loop.
+// isLatest reports whether an assignment is known to be at least as new as the settings in the log. It runs in the
+// loop.
 func (s *settings) isLatest(a *meta.Assignment) bool {
 	machine := s.p.replica.Machine
 	if a.InitialVoters == nil || machine.Config().Name == "" { // no other server has proposed settings
@@ -43,7 +44,7 @@ func (s *settings) isLatest(a *meta.Assignment) bool {
 	return latest != 0 && a.SettingsRevision() >= latest
 }
 
-// inLog reports whether the log has the settings of an entry. An earlier revision with the same configuration does
+// inLog reports whether the log has the settings of an assignment. An earlier revision with the same configuration does
 // not count: a server that only knows a revision in between would replace it. It runs in the loop.
 func (s *settings) inLog(a *meta.Assignment) bool {
 	machine := s.p.replica.Machine

@@ -79,8 +79,8 @@ func (t *Tenant) DirectGet(to *jsapi.Address, m *wire.Msg, b *sublist.Batch) boo
 	return p != nil && p.directGets.getDirect(to, b.Origin, m)
 }
 
-// direct returns the stream that answers direct gets for a name: the stream itself, or the mirror of one on other
-// servers.
+// direct returns the stream that answers direct gets for a name: the stream itself, or its mirror if the stream is on
+// other servers.
 func (t *Tenant) direct(name string) *Partition {
 	if p := t.Partition([]byte(name)); p != nil {
 		if p.Assignment().Config.AllowDirect {

@@ -46,7 +46,7 @@ func (sn *snapshots) Behind(l *consensus.Log, to consensus.Node) {
 				e.Net.SnapshotFailed(ctx, what, err)
 			}
 			<-e.transfers.slots
-			e.transfers.endOutgoing(p.ID, to) // Raft may want another copy immediately
+			e.transfers.endOutgoing(p.ID, to) // Raft may want another snapshot immediately
 			l.Copied(to, upTo)
 		case <-ctx.Done():
 		}
@@ -62,13 +62,13 @@ type transfers struct {
 	outgoing map[outgoing]bool
 }
 
-// outgoing is a copy that is being sent to another replica.
+// outgoing identifies a snapshot that is being sent to another replica.
 type outgoing struct {
 	stream journal.ID
 	to     consensus.Node
 }
 
-// beginOutgoing registers a copy, unless there already is one, which will report its own result.
+// beginOutgoing registers a snapshot. It returns false if one is already being sent, which will report its own result.
 func (s *transfers) beginOutgoing(stream journal.ID, to consensus.Node) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -86,17 +86,17 @@ func (s *transfers) endOutgoing(stream journal.ID, to consensus.Node) {
 	delete(s.outgoing, outgoing{stream, to})
 }
 
-// How long the leader of a stream waits for another server to report what it has of it.
+// How long a leader waits for another server to report what it has of a stream.
 const (
 	baseWait    = 5 * time.Second
 	baseTries   = 3
-	basePoll    = 20 * time.Millisecond // until its files are ready,
-	baseWaitMax = time.Minute           // or it gets everything
+	basePoll    = 20 * time.Millisecond // how often the server checks whether its files are ready
+	baseWaitMax = time.Minute           // after this, the server gets a full snapshot
 )
 
 var errSilentReplica = errors.New("it does not answer")
 
-// baseRequest asks a server what it has of a stream of which it is about to get a snapshot.
+// baseRequest asks a server what it already has of a stream, before it gets a snapshot.
 type baseRequest struct {
 	Stream journal.ID `json:"lacks"`
 }
@@ -141,15 +141,15 @@ func (e *Env) base(_ consensus.Node, q *baseRequest) (r baseResponse) {
 	return r
 }
 
-// write reads the state in pieces, so that the loop can do other work in between. With a base, it leaves out what
-// that contains.
+// write reads the state in pieces, so that the loop can do other work in between. With a base, it omits what the
+// receiver has.
 func (sn *snapshots) write(ctx context.Context, w io.Writer, l *consensus.Log, to consensus.Node, base *replica.Base) (uint64, error) {
 	p := sn.p
 	if err := peerrpc.WriteSection(w, peerrpc.SectionStream, binary.LittleEndian.AppendUint64(nil, uint64(p.ID))); err != nil {
 		return 0, err
 	}
 	var reading *replica.Reading
-	// This server need not be the leader yet: that requires most of the others to have its entries.
+	// This server need not be the leader yet: that requires a majority to have its entries.
 	read := func(do func() error) error {
 		return p.inLoop(func() error {
 			if p.ended != nil {
@@ -213,7 +213,7 @@ func readEnd(body []byte) (at journal.Position, rest []byte, err error) {
 
 var errNoStream = errors.New("this server does not have the stream")
 
-// receiveSnapshot receives a state from another server.
+// receiveSnapshot receives a stream's snapshot from another server.
 func (e *Env) receiveSnapshot(ctx context.Context, body []byte, r io.ReadCloser) error {
 	if len(body) != 8 {
 		return peerrpc.ErrSection
@@ -231,14 +231,14 @@ func (e *Env) receiveSnapshot(ctx context.Context, body []byte, r io.ReadCloser)
 	return err
 }
 
-// incoming is a copy that is being received from another server.
+// incoming is a snapshot that is being received from another server.
 type incoming struct {
 	from io.Closer
 	over chan struct{}
 }
 
-// supersede ends a copy of the stream that is still being received, if there is one: its sender may have gone. Call the
-// result at the end of the new copy.
+// supersede aborts any snapshot of the stream that is still being received: its sender may be gone. Call end after the
+// new snapshot.
 func (s *transfers) supersede(id journal.ID, r io.Closer) (end func()) {
 	a := &incoming{r, make(chan struct{})}
 	s.mu.Lock()
@@ -304,7 +304,7 @@ func (sn *snapshots) read(ctx context.Context, r io.Reader) error {
 	}
 }
 
-// install replaces the replica's data by a copy. In the meantime, the replica takes no part in the log.
+// install replaces the replica's data by a snapshot. In the meantime, the replica takes no part in the log.
 func (sn *snapshots) install(ctx context.Context, c *replica.Copy, at journal.Position, rest []byte) error {
 	p := sn.p
 	var l *consensus.Log
@@ -319,7 +319,7 @@ func (sn *snapshots) install(ctx context.Context, c *replica.Copy, at journal.Po
 	if err != nil {
 		return err
 	}
-	if l != nil { // else it could not be opened
+	if l != nil { // nil if the replica could not be opened
 		if needed, err := l.Suspend(ctx, than); !needed {
 			return err
 		}
@@ -329,7 +329,7 @@ func (sn *snapshots) install(ctx context.Context, c *replica.Copy, at journal.Po
 		err = c.Install(at, rest)
 	}
 	if err != nil {
-		err = errors.Join(err, c.Discard()) // before the folder is opened
+		err = errors.Join(err, c.Discard()) // before the directory is opened
 	}
 	if err = errors.Join(err, p.inLoop(sn.reopen)); err == nil {
 		what := "was copied from another server: here it was damaged, or lacked more than the journals keep"
@@ -345,7 +345,7 @@ func (sn *snapshots) install(ctx context.Context, c *replica.Copy, at journal.Po
 func (sn *snapshots) reopen() error {
 	p := sn.p
 	p.inbox.mu.Lock()
-	p.loop.work.commits, p.inbox.commits = nil, nil // the log sends them again, or the copy contains them
+	p.loop.work.commits, p.inbox.commits = nil, nil // the log sends them again, or the snapshot contains them
 	p.inbox.mu.Unlock()
 	if err := p.replica.Reopen(); err != nil {
 		p.env.Log.Error(fmt.Sprintf("Stream %q of account %q is offline: %v", p.Name, p.Tenant.Account.Name, err))

@@ -44,7 +44,7 @@ func (l *leader) startSources(c *jsapi.StreamConfig) {
 	}
 }
 
-// endSources stops copying other streams. Their consumers stay there, for the next leader.
+// endSources stops copying other streams. Their consumers on the origins remain for the next leader.
 func (l *leader) endSources() {
 	for _, from := range l.sources {
 		from.Stop()
@@ -78,7 +78,7 @@ func (t *Tenant) RestartSources(name string) {
 	}
 }
 
-// target is the stream as its sources use it. They end with its leader.
+// target is the partition as its sources see it. The sources end with its leader.
 type target Partition
 
 // Receive implements sourcing.Host.

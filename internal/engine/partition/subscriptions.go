@@ -8,8 +8,8 @@ import (
 	"dunlin/internal/proto/jsapi"
 )
 
-// ingestSubs holds the subscriptions by which a stream receives messages. An update may happen while the server is
-// stopping.
+// ingestSubs holds the subscriptions by which a stream receives messages. It has a lock because an update may coincide
+// with shutdown.
 type ingestSubs struct {
 	mu      sync.Mutex
 	subs    []*sublist.Sub
@@ -39,7 +39,7 @@ func (t *ingestSubs) set(p *Partition, subjects []string) {
 	}
 }
 
-// subscribe makes the stream receive messages of exactly these subjects. Subjects that were already there have no gap.
+// subscribe makes the stream receive messages of exactly these subjects. Existing subscriptions continue without a gap.
 func (p *Partition) subscribe(subjects []string) {
 	var at []string
 	for _, subj := range subjects {

@@ -63,7 +63,7 @@ func (t *Tenant) Partitions() []*Partition {
 func (t *Tenant) Close() {
 	t.Closing.Store(true)
 	idle := make(chan struct{})
-	if t.Client.Take(func(*local.Msg) { close(idle) }, new(wire.Msg)) { // a stream may just be being created
+	if t.Client.Take(func(*local.Msg) { close(idle) }, new(wire.Msg)) { // waits for an API call that may be creating a stream
 		t.Env.await([]<-chan struct{}{idle})
 	}
 	var left []<-chan struct{}
@@ -71,7 +71,7 @@ func (t *Tenant) Close() {
 		p.unsubscribe()
 		done := make(chan struct{})
 		leave := func() {
-			_ = p.close(jsapi.ErrNotEnabledForAccount) // it has logged any error
+			_ = p.close(jsapi.ErrNotEnabledForAccount) // close logs its errors
 			close(done)
 		}
 		p.enqueue(nil, op{run: func() { p.leader.stop(leave) }, refuse: func(*jsapi.Error) { leave() }})
@@ -105,8 +105,8 @@ func (t *Tenant) Forget(p *Partition) {
 	t.Env.mu.Unlock()
 }
 
-// Shutdown stops receiving messages, and sends the clients of consumers to other servers. It is the first of three
-// steps at the end of the server.
+// Shutdown stops receiving messages, and sends the clients of consumers to other servers. It is the first of the three
+// steps of stopping a server.
 func (t *Tenant) Shutdown() {
 	t.Unsubscribe()
 	for _, p := range t.Partitions() {
@@ -148,7 +148,7 @@ func (t *Tenant) Readdress() {
 }
 
 // OpenAll opens streams in parallel: one for each processor, and one more, since some are waiting for the disk. A
-// stream that cannot be opened refuses everything except its deletion. loadAll returns when the streams are available,
+// stream that cannot be opened refuses everything except its deletion. OpenAll returns when the streams are available,
 // and messages that expired in the meantime have been removed.
 func (t *Tenant) OpenAll(entries []*meta.Assignment) {
 	streams := make([]*Partition, len(entries))

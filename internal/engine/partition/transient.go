@@ -9,8 +9,8 @@ import (
 	"dunlin/internal/proto/jsapi"
 )
 
-// isTransient reports whether a consumer ends with the server that leads it: its state is in memory, and its client knows
-// how far it has read, and creates another one. Ordered consumers are of this kind, including those of key-value
+// isTransient reports whether a consumer ends with the server that leads it: its state is in memory, and its client
+// knows how far it has read, and creates another one. Ordered consumers are of this kind, including those of key-value
 // watchers. Their deliveries do not have to be recorded in the log.
 func isTransient(c *jsapi.ConsumerConfig) bool {
 	return c.MemoryStorage && c.AckPolicy == jsapi.AckNone && c.Durable == ""
@@ -57,8 +57,8 @@ func (l *leader) endTransient() map[*replica.Consumer]bool {
 // leader.
 type orphans map[string]*account.Watch
 
-// awaitOrphans watches for these clients. When one is back, it is told that it has missed messages: otherwise it would
-// wait for several missing heartbeats before it creates another consumer.
+// awaitOrphans watches the orphans. A client that subscribes again is told that it has missed messages: otherwise it
+// would wait for several missing heartbeats before it creates another consumer.
 func (l *leader) awaitOrphans() {
 	if len(l.orphanSubjects) > 0 {
 		l.orphans = orphans{}

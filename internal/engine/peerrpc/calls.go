@@ -13,8 +13,8 @@ import (
 	"dunlin/internal/engine/consensus"
 )
 
-// answeringMax is how many requests of other servers are answered at the same time. Further ones are dropped, as may
-// happen on any network.
+// answeringMax is how many requests of other servers are answered at the same time. Further requests are dropped, as
+// the network might have done.
 const answeringMax = 1000
 
 // envelope has the fields that every request and response shares. A message is one JSON object with these fields and

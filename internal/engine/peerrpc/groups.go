@@ -31,7 +31,7 @@ func LeaderOf(log *consensus.Log, servers map[consensus.Node]consensus.Node) con
 	if server, ok := servers[leader]; ok {
 		return server
 	}
-	return leader // as in the meta group
+	return leader // in the meta group, replicas have the numbers of their servers
 }
 
 // HasLeader reports whether a group has a leader, on a server that is up.
@@ -61,12 +61,12 @@ func GroupName(id journal.ID, config *jsapi.StreamConfig) string {
 	return fmt.Sprintf("S-R%d%s-%s", config.Replicas, strings.ToUpper(config.Storage.String()[:1]), jsapi.Hash(strconv.FormatUint(uint64(id), 16)))
 }
 
-// DescribeMembers describes the members of a group, whose servers are given. Only the leader knows how far each one is.
+// DescribeMembers describes a group's members; servers maps replicas to servers. Only the leader knows their progress.
 func (n *Network) DescribeMembers(status consensus.Status, servers map[consensus.Node]consensus.Node) (list []*jsapi.PeerInfo) {
 	of := func(replica consensus.Node) *jsapi.PeerInfo {
 		server, ok := servers[replica]
 		if !ok {
-			server = replica // as in the meta group
+			server = replica // in the meta group, replicas have the numbers of their servers
 		}
 		return &jsapi.PeerInfo{Name: n.ServerName(server), Peer: PeerID(server), Offline: !n.IsUp(server), Current: replica == status.Leader}
 	}

@@ -25,7 +25,7 @@ func (n *Network) ServerName(node consensus.Node) string {
 	return fmt.Sprintf("%016x", uint64(node)) // it was removed
 }
 
-// PublicID is the id that a running server has in INFO, otherwise its number.
+// PublicID is the ID that a running server has in INFO, or else its PeerID.
 func (n *Network) PublicID(node consensus.Node) string {
 	for _, p := range n.Peers() {
 		if p.Node == node && p.ID != "" {
@@ -47,5 +47,5 @@ func (n *Network) ClusterName() string {
 	return ""
 }
 
-// PeerID is the number that users see for a server: its name may later belong to another one.
+// PeerID identifies a server to users. Unlike its name, it is never reused.
 func PeerID(node consensus.Node) string { return jsapi.Hash(strconv.FormatUint(uint64(node), 16)) }

@@ -13,14 +13,14 @@ import (
 	"dunlin/internal/engine/consensus"
 )
 
-// A replica that needs commands that no journal has any more gets a copy of the whole state. The leader sends it in
-// sections, little endian: a kind (uint8), the length of the contents, and their CRC-32C (uint32 each). The first
-// section is a sectionStream, or a sectionMetadata, which is the only one.
+// A replica that needs commands that no journal has any more gets a snapshot. The leader sends it in sections, each
+// with a header, little endian: kind (uint8), length and CRC-32C of the contents (uint32 each). A stream's snapshot
+// begins with SectionStream.
 const (
 	SectionStream   = 1 + iota // the number of the stream's group, uint64
-	SectionMessages            // as they are stored
+	SectionMessages            // messages as they are stored
 	SectionEnd                 // the position of the last command, two uint64, and the rest of the state
-	SectionMetadata            // a savedState, alone
+	SectionMetadata            // the only section of the meta group's snapshot
 	// Only for a replica that has reported what it has:
 	SectionBase // what it has: two uint64
 	SectionGaps // which of its messages have left the stream
@@ -28,7 +28,7 @@ const (
 
 const (
 	sectionMax    = 1 << 30 // the longest section
-	sectionGrowth = 1 << 20 // a long one is read in steps of this size, so that its length alone takes up no memory
+	sectionGrowth = 1 << 20 // the first step in reading a section, so that a false length allocates little
 	sectionLength = 1 + 4 + 4
 	snapshotRetry = time.Second // the pause after a failure
 )
@@ -68,8 +68,8 @@ func ReadSection(r io.Reader) (kind byte, body []byte, err error) {
 	return head[0], body, nil
 }
 
-// SendSnapshot sends a state to another replica of a log, and returns the last command that the replica then has, for
-// [consensus.Log.Copied]. write returns the last command in the state.
+// SendSnapshot sends what write writes to another replica of a log. It returns the index of the snapshot's last
+// command, or 0 after a failure, for [consensus.Log.Copied].
 func (n *Network) SendSnapshot(ctx context.Context, l *consensus.Log, to consensus.Node, what string, write func(w io.Writer) (upTo uint64, err error)) (upTo uint64) {
 	err := n.transfers.Copy(ctx, uint64(l.Server(to)), func(w io.Writer) (err error) {
 		upTo, err = write(w)
@@ -82,7 +82,7 @@ func (n *Network) SendSnapshot(ctx context.Context, l *consensus.Log, to consens
 	return upTo
 }
 
-// SnapshotFailed reports why a copy failed, and waits until it is time for another attempt.
+// SnapshotFailed reports why a snapshot failed, and waits until it is time for another attempt.
 func (n *Network) SnapshotFailed(ctx context.Context, what string, err error) {
 	if ctx.Err() != nil {
 		return
