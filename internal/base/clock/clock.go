@@ -49,11 +49,11 @@ func (c *Clock) Now() int64 {
 
 // advance returns the time after the clock has run for ran, when the system's clock shows wall.
 func (c *Clock) advance(ran, wall int64) int64 {
-	passed := ran - c.ran
-	if passed <= 0 {
+	elapsed := ran - c.ran
+	if elapsed <= 0 {
 		return c.last
 	}
-	next := c.last + passed
+	next := c.last + elapsed
 	c.ran = ran
 	moved := wall - ran - c.ahead
 	switch {
@@ -65,6 +65,6 @@ func (c *Clock) advance(ran, wall int64) int64 {
 		c.jumped, c.last = 0, wall
 		return wall
 	}
-	c.last = next + min(max(wall-next, -passed/10), passed/10)
+	c.last = next + min(max(wall-next, -elapsed/10), elapsed/10)
 	return c.last
 }

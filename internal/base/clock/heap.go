@@ -13,85 +13,85 @@ type Deadline struct {
 type Heap[T Timed] struct{ items []T }
 
 // Set adds an item, moves it or, with 0, removes it.
-func (a *Heap[T]) Set(item T, at int64) {
+func (h *Heap[T]) Set(item T, at int64) {
 	d := item.Deadline()
 	switch before := d.at; {
 	case at == before:
 		return
 	case at == 0:
-		a.remove(d.index)
+		h.remove(d.index)
 	case before == 0:
-		d.at, d.index = at, len(a.items)
-		a.items = append(a.items, item)
-		a.up(d.index)
+		d.at, d.index = at, len(h.items)
+		h.items = append(h.items, item)
+		h.up(d.index)
 	default:
 		d.at = at
-		a.up(d.index)
-		a.down(d.index)
+		h.up(d.index)
+		h.down(d.index)
 	}
 }
 
 // Next is when the earliest item is due, 0 for never.
-func (a *Heap[T]) Next() int64 {
-	if len(a.items) == 0 {
+func (h *Heap[T]) Next() int64 {
+	if len(h.items) == 0 {
 		return 0
 	}
-	return a.items[0].Deadline().at
+	return h.items[0].Deadline().at
 }
 
 // PopDue removes and returns the earliest item if it is due.
-func (a *Heap[T]) PopDue(now int64) (item T, ok bool) {
-	if len(a.items) == 0 || a.Next() > now {
+func (h *Heap[T]) PopDue(now int64) (item T, ok bool) {
+	if len(h.items) == 0 || h.Next() > now {
 		return item, false
 	}
-	item = a.items[0]
-	a.remove(0)
+	item = h.items[0]
+	h.remove(0)
 	return item, true
 }
 
-func (a *Heap[T]) remove(i int) {
-	last := len(a.items) - 1
-	a.items[i].Deadline().at = 0
+func (h *Heap[T]) remove(i int) {
+	last := len(h.items) - 1
+	h.items[i].Deadline().at = 0
 	if i != last {
-		a.put(a.items[last], i)
+		h.put(h.items[last], i)
 	}
 	var none T
-	a.items[last] = none
-	if a.items = a.items[:last]; i < last {
-		a.up(i)
-		a.down(i)
+	h.items[last] = none
+	if h.items = h.items[:last]; i < last {
+		h.up(i)
+		h.down(i)
 	}
 }
 
-func (a *Heap[T]) put(item T, i int) {
-	a.items[i] = item
+func (h *Heap[T]) put(item T, i int) {
+	h.items[i] = item
 	item.Deadline().index = i
 }
 
-func (a *Heap[T]) up(i int) {
-	item := a.items[i]
-	for i > 0 && item.Deadline().at < a.items[(i-1)/2].Deadline().at {
-		a.put(a.items[(i-1)/2], i)
+func (h *Heap[T]) up(i int) {
+	item := h.items[i]
+	for i > 0 && item.Deadline().at < h.items[(i-1)/2].Deadline().at {
+		h.put(h.items[(i-1)/2], i)
 		i = (i - 1) / 2
 	}
-	a.put(item, i)
+	h.put(item, i)
 }
 
-func (a *Heap[T]) down(i int) {
-	item := a.items[i]
+func (h *Heap[T]) down(i int) {
+	item := h.items[i]
 	for {
 		next := 2*i + 1
-		if next >= len(a.items) {
+		if next >= len(h.items) {
 			break
 		}
-		if next+1 < len(a.items) && a.items[next+1].Deadline().at < a.items[next].Deadline().at {
+		if next+1 < len(h.items) && h.items[next+1].Deadline().at < h.items[next].Deadline().at {
 			next++
 		}
-		if item.Deadline().at <= a.items[next].Deadline().at {
+		if item.Deadline().at <= h.items[next].Deadline().at {
 			break
 		}
-		a.put(a.items[next], i)
+		h.put(h.items[next], i)
 		i = next
 	}
-	a.put(item, i)
+	h.put(item, i)
 }

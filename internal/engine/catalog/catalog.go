@@ -38,11 +38,11 @@ type Catalog struct {
 
 	saving sync.Mutex // held while the file is written
 
-	mu      sync.Mutex
-	entries map[journal.ID]*meta.Assignment
-	last    journal.ID // the deleted stream that Forget has kept
-	applied uint64
-	changed bool // since the file was last written
+	mu          sync.Mutex
+	assignments map[journal.ID]*meta.Assignment
+	last        journal.ID // the deleted stream that Forget has kept
+	applied     uint64
+	changed     bool // since the file was last written
 	// replicated is set once a replicated stream has been put since the start.
 	replicated    bool
 	unlisted      []*meta.Assignment // the cached result of Unlisted; never modified
@@ -54,7 +54,7 @@ type Catalog struct {
 
 // Open reads the existing catalog.
 func Open(fs disk.FS, dir string, j *journal.Journal) (*Catalog, error) {
-	c := &Catalog{fs: fs, dir: dir, entries: map[journal.ID]*meta.Assignment{}, waiting: map[journal.Position]chan error{}, early: map[journal.Position]bool{}}
+	c := &Catalog{fs: fs, dir: dir, assignments: map[journal.ID]*meta.Assignment{}, waiting: map[journal.Position]chan error{}, early: map[journal.Position]bool{}}
 	if err := c.load(); err != nil {
 		return nil, err
 	}
@@ -74,7 +74,7 @@ func (c *Catalog) apply(index uint64, body []byte) error {
 	if err := json.Unmarshal(body, a); err != nil {
 		return fmt.Errorf("the list of streams: %w", err)
 	}
-	c.entries[a.ID] = a
+	c.assignments[a.ID] = a
 	c.unlistedValid = false
 	c.applied = index
 	c.changed = true
@@ -158,7 +158,7 @@ func (c *Catalog) markReplicated(a *meta.Assignment) error {
 func (c *Catalog) Select(matches func(*meta.Assignment) bool) (list []*meta.Assignment) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, a := range c.entries {
+	for _, a := range c.assignments {
 		if matches(a) {
 			list = append(list, a)
 		}
@@ -172,11 +172,11 @@ func (c *Catalog) List(account string) []*meta.Assignment {
 }
 
 // LastMetaIndex returns the highest MetaIndex of the assignments that match.
-func (c *Catalog) LastMetaIndex(wrote func(*meta.Assignment) bool) (index uint64) {
+func (c *Catalog) LastMetaIndex(matches func(*meta.Assignment) bool) (index uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, a := range c.entries {
-		if wrote(a) {
+	for _, a := range c.assignments {
+		if matches(a) {
 			index = max(index, a.MetaIndex)
 		}
 	}
@@ -192,7 +192,7 @@ func (c *Catalog) Unlisted() []*meta.Assignment {
 		return c.unlisted
 	}
 	c.unlisted, c.unlistedValid = nil, true
-	for _, a := range c.entries {
+	for _, a := range c.assignments {
 		if !a.Deleted && a.Replicas == nil {
 			c.unlisted = append(c.unlisted, a)
 		}
@@ -205,7 +205,7 @@ func (c *Catalog) Accounts() map[string]int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	count := map[string]int{}
-	for _, a := range c.entries {
+	for _, a := range c.assignments {
 		if !a.Deleted {
 			count[a.Account]++
 		}
@@ -221,7 +221,7 @@ func (c *Catalog) Deleted() []*meta.Assignment {
 func (c *Catalog) Get(id journal.ID) *meta.Assignment {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.entries[id]
+	return c.assignments[id]
 }
 
 // Forget removes a deleted stream whose files are gone, with the next Save. The assignment with the highest MetaIndex
@@ -230,13 +230,13 @@ func (c *Catalog) Forget(id journal.ID) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.changed = true
-	gone, last := c.entries[id], c.entries[c.last]
+	gone, last := c.assignments[id], c.assignments[c.last]
 	if gone == nil || gone.MetaIndex == 0 || last != nil && last.MetaGroup == gone.MetaGroup && last.MetaIndex > gone.MetaIndex {
-		delete(c.entries, id)
+		delete(c.assignments, id)
 		return
 	}
 	if c.last != id && last != nil && last.Deleted { // otherwise the stream has come back to this server
-		delete(c.entries, c.last)
+		delete(c.assignments, c.last)
 	}
 	c.last = id
 }
@@ -268,7 +268,7 @@ func (c *Catalog) load() error {
 		return fmt.Errorf("%s: %w", c.path(), err)
 	}
 	for _, a := range list {
-		c.entries[a.ID] = a
+		c.assignments[a.ID] = a
 	}
 	return nil
 }
@@ -294,11 +294,11 @@ func (c *Catalog) Save() error {
 		c.mu.Unlock()
 		return nil
 	}
-	list, magic := make([]*meta.Assignment, 0, len(c.entries)), catalogMagic
+	list, magic := make([]*meta.Assignment, 0, len(c.assignments)), catalogMagic
 	if c.replicated {
 		magic = replicatedMagic
 	}
-	for _, a := range c.entries {
+	for _, a := range c.assignments {
 		if list = append(list, a); a.InitialVoters != nil {
 			magic = replicatedMagic
 		}

@@ -45,8 +45,8 @@ func TestTheCatalogIsSavedByOneAtATime(t *testing.T) {
 	if err := j.Close(); err != nil {
 		t.Error(err)
 	}
-	if c = (&Catalog{fs: fs, dir: "js", entries: map[journal.ID]*meta.Assignment{}}); c.load() != nil || len(c.entries) != 200 {
-		t.Errorf("the file has %d streams: %v", len(c.entries), c.load())
+	if c = (&Catalog{fs: fs, dir: "js", assignments: map[journal.ID]*meta.Assignment{}}); c.load() != nil || len(c.assignments) != 200 {
+		t.Errorf("the file has %d streams: %v", len(c.assignments), c.load())
 	}
 }
 

@@ -127,13 +127,13 @@ func (ad *advisories) quorumLost() {
 		return
 	}
 	ad.lostAt.Store(0)
-	status, servers, there := log.Status(), p.Assignment().Locations(), 0
+	status, servers, up := log.Status(), p.Assignment().Locations(), 0
 	for _, n := range status.Members.Voters {
 		if p.env.Net.IsUp(servers[n]) {
-			there++
+			up++
 		}
 	}
-	if status.Leader != 0 || 2*there > len(status.Members.Voters) {
+	if status.Leader != 0 || 2*up > len(status.Members.Voters) {
 		return
 	}
 	e := NewEvent(jsapi.TypeStreamQuorumLost)

@@ -60,8 +60,8 @@ type batchNote struct {
 	done      *stream.FastBatch // a fast batch that has ended
 }
 
-// wholeBatch is a complete atomic batch in a command, whose publisher waits for an acknowledgement.
-type wholeBatch struct {
+// atomicBatch is a complete atomic batch in a command, whose publisher waits for an acknowledgement.
+type atomicBatch struct {
 	replyRef
 	id   string
 	msgs int
@@ -103,7 +103,7 @@ func (bs *batching) addAtomic(w *batch, subject []byte, m *wire.Msg) bool {
 		w.command = stream.AddTogether(w.command, whole.Messages)
 		in.held += int64(len(w.command) - before)
 		if len(m.Reply) > 0 {
-			w.whole = append(w.whole, wholeBatch{w.addReply(w.n, m.Reply), whole.ID, whole.Msgs})
+			w.atomic = append(w.atomic, atomicBatch{w.addReply(w.n, m.Reply), whole.ID, whole.Msgs})
 		}
 		w.n++
 		whole.Free()
@@ -185,8 +185,8 @@ func (bs *batching) allow(config *jsapi.StreamConfig) {
 
 // acknowledge answers the clients whose batches were in a command.
 func (bs *batching) acknowledge(b *batch, out *stream.Outcome) {
-	for i := range b.whole {
-		w := &b.whole[i]
+	for i := range b.atomic {
+		w := &b.atomic[i]
 		r := &out.Results[w.n]
 		if r.Err != nil {
 			bs.p.out.refuse(b.reply(w.replyRef), r.Err)

@@ -58,7 +58,7 @@ func (e *Env) receiveAudit(body []byte) error {
 			switch {
 			case p.ended != nil || p.replica.State() != replica.Active:
 			case a.Wrong:
-				p.auditor.distrust(a)
+				p.auditor.requestRepair(a)
 			case a.Answer:
 				p.auditor.countAnswer(a)
 			default:
@@ -129,8 +129,8 @@ func (au *auditor) countAnswer(a *audit) {
 
 var errDiffers = errors.New("this replica differs from the others")
 
-// distrust has the replica replaced by a snapshot, unless that has happened since it answered.
-func (au *auditor) distrust(a *audit) {
+// requestRepair has the replica replaced by a snapshot, unless that has happened since it answered.
+func (au *auditor) requestRepair(a *audit) {
 	if au.p.leader == nil && au.answered == a.Index {
 		au.p.replica.Fence(errDiffers)
 	}

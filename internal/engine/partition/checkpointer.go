@@ -17,9 +17,9 @@ const (
 	CheckpointBytesMax = 64 << 20
 	// writersMax is how many checkpoints are written at a time.
 	writersMax = 2
-	// saveAgain is the shortest time between two attempts, or replayAgain if the first one had to replay the log.
-	saveAgain   = int64(time.Second)
-	replayAgain = int64(10 * time.Second)
+	// saveRetry is the shortest time between two attempts, or replayRetry if the first one had to replay the log.
+	saveRetry   = int64(time.Second)
+	replayRetry = int64(10 * time.Second)
 )
 
 // checkpointer decides when a partition writes a checkpoint, and when it closes its files because it is idle.
@@ -73,8 +73,8 @@ func (cp *checkpointer) idleAt() int64 {
 func (cp *checkpointer) Postponed(err error, replayed bool) {
 	p := cp.p
 	cp.lastWork = p.now()
-	if cp.saveAt = cp.lastWork + saveAgain; replayed {
-		cp.saveAt = cp.lastWork + replayAgain
+	if cp.saveAt = cp.lastWork + saveRetry; replayed {
+		cp.saveAt = cp.lastWork + replayRetry
 		return
 	}
 	if !disk.IsFull(err) || !p.env.Quota.Disk.WasFull() { // a full disk is logged once for all streams

@@ -15,7 +15,7 @@ func (o *outlet) Note(e consumer.Event) {
 	p := c.p
 	of, domain := p.Name+"."+c.Name, p.env.Domain
 	event := func(kind string) jsapi.Event { return NewEvent(kind) }
-	tell := func(subject string, v any) { p.Tenant.Client.Publish(subject+of, "", nil, jsapi.Encode(v)) }
+	publish := func(subject string, v any) { p.Tenant.Client.Publish(subject+of, "", nil, jsapi.Encode(v)) }
 	group := ""
 	if groups := c.Saved.Config.PriorityGroups; len(groups) > 0 {
 		group = groups[0]
@@ -25,28 +25,28 @@ func (o *outlet) Note(e consumer.Event) {
 	}
 	switch e.Kind {
 	case consumer.Acked:
-		tell(jsapi.SubjectConsumerAcks, &jsapi.ConsumerAckMetric{
+		publish(jsapi.SubjectConsumerAcks, &jsapi.ConsumerAckMetric{
 			Event: event(jsapi.TypeConsumerAckMetric), Stream: p.Name, Consumer: c.Name, ConsumerSeq: e.ConsumerSeq, StreamSeq: e.StreamSeq,
 			Delay: time.Duration(e.Delay), Deliveries: e.Count, Domain: domain,
 		})
 	case consumer.Refused:
 		refused.Event = event(jsapi.TypeNak)
-		tell(jsapi.SubjectNak, &refused)
+		publish(jsapi.SubjectNak, &refused)
 	case consumer.Terminated:
 		refused.Event = event(jsapi.TypeTerminated)
-		tell(jsapi.SubjectTerminated, &refused)
+		publish(jsapi.SubjectTerminated, &refused)
 	case consumer.Exhausted:
-		tell(jsapi.SubjectMaxDeliver, &jsapi.MaxDeliver{
+		publish(jsapi.SubjectMaxDeliver, &jsapi.MaxDeliver{
 			Event: event(jsapi.TypeMaxDeliver), Stream: p.Name, Consumer: c.Name, StreamSeq: e.StreamSeq, Deliveries: e.Count, Domain: domain,
 		})
 	case consumer.DeadLetter:
 		p.leader.publishDeadLetter(c, e.StreamSeq, e.Count, e.Text)
 	case consumer.Pinned:
-		tell(jsapi.SubjectPinned, &jsapi.Pinned{
+		publish(jsapi.SubjectPinned, &jsapi.Pinned{
 			Event: event(jsapi.TypePinned), Account: p.Tenant.Account.Name, Stream: p.Name, Consumer: c.Name, Domain: domain, Group: group, PinnedID: e.Text,
 		})
 	case consumer.Unpinned:
-		tell(jsapi.SubjectUnpinned, &jsapi.Unpinned{
+		publish(jsapi.SubjectUnpinned, &jsapi.Unpinned{
 			Event: event(jsapi.TypeUnpinned), Account: p.Tenant.Account.Name, Stream: p.Name, Consumer: c.Name, Domain: domain, Group: group, Reason: e.Text,
 		})
 	case consumer.Inactive:
@@ -56,9 +56,9 @@ func (o *outlet) Note(e consumer.Event) {
 
 // deleteInactive deletes consumers that have been unused for too long.
 func (l *leader) deleteInactive() {
-	idle := l.inactive
+	inactive := l.inactive
 	l.inactive = nil
-	for _, c := range idle {
+	for _, c := range inactive {
 		command := replica.AppendDelete(replica.ConsumerCommand(l.p.now()), c.Name)
 		_ = l.proposeAs(l.kindFor(c.Saved.Config), command, func(stream.Result) { l.p.Tenant.adviseConsumer("delete", c) }) // the consumer will report again that it is unused
 	}

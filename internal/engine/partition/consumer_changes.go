@@ -19,8 +19,8 @@ type pendingConsumer struct {
 
 // InTurn calls run once no change of a consumer is pending, or refuse if the leader ends first.
 func (h Handle) InTurn(consumer string, run func(), refuse func(*jsapi.Error)) {
-	if m := h.p.leader.pendingConsumers[consumer]; m != nil {
-		m.waiting = append(m.waiting, op{run: run, refuse: refuse})
+	if pending := h.p.leader.pendingConsumers[consumer]; pending != nil {
+		pending.waiting = append(pending.waiting, op{run: run, refuse: refuse})
 		return
 	}
 	run()
@@ -59,18 +59,18 @@ func (h Handle) PutConsumer(c *jsapi.ConsumerConfig, unnamed, rewind bool, then 
 		command = replica.AppendState(command, c.Name, consumer.AppendReset(nil, old.State.Floor.Stream+1))
 	}
 	p.leader.changeConsumer(c, command, func() {
-		made := h.Consumer(c.Name)
-		if made == nil {
+		current := h.Consumer(c.Name)
+		if current == nil {
 			fail(jsapi.ErrConsumerNotFound) // the next command deleted it
 			return
 		}
 		if old == nil {
-			p.Tenant.adviseConsumer("create", made)
+			p.Tenant.adviseConsumer("create", current)
 			if until := c.PauseUntil; until != nil && until.After(time.Now()) {
-				made.advisePause(true, *until)
+				current.advisePause(true, *until)
 			}
 		}
-		then(made)
+		then(current)
 		p.out.pub.FlushAll() // so that the client gets ready while its first messages are on their way
 	}, fail)
 }
@@ -137,8 +137,8 @@ func (l *leader) runWaiting(name string) {
 	waiting := l.pendingConsumers[name].waiting
 	delete(l.pendingConsumers, name)
 	for i, o := range waiting {
-		if m := l.pendingConsumers[name]; m != nil { // an earlier request has proposed another change
-			m.waiting = append(m.waiting, waiting[i:]...)
+		if pending := l.pendingConsumers[name]; pending != nil { // an earlier request has proposed another change
+			pending.waiting = append(pending.waiting, waiting[i:]...)
 			return
 		}
 		if why := cmp.Or(l.ended, l.p.ended); why != nil {

@@ -114,7 +114,7 @@ func (l *leader) reportNow(now int64) {
 func (l *leader) proposeReport(now int64, pr proposal) {
 	at, err := l.replica.Log.Propose(pr.command, journal.Control)
 	if err != nil {
-		l.delayed, l.reportAt = pr, now+reportAgain
+		l.delayed, l.reportAt = pr, now+reportRetry
 		return
 	}
 	l.delayed, l.reportAt = proposal{}, 0
@@ -171,13 +171,13 @@ func (l *leader) handleInput(now int64, m *consumerInput) {
 
 // pull passes a request for messages to the consumer.
 func (l *leader) pull(now int64, c *Consumer, reply, body []byte) {
-	p, err := jsapi.ParsePull(body)
+	request, err := jsapi.ParsePull(body)
 	if err != nil {
 		refused := consumer.BadRequest(err)
 		l.p.out.status(reply, &refused)
 		return
 	}
-	c.dispatch.Pull(now, string(reply), &p, (*outlet)(c))
+	c.dispatch.Pull(now, string(reply), &request, (*outlet)(c))
 }
 
 func sequence(text []byte) uint64 {

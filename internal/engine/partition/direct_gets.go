@@ -38,7 +38,7 @@ type get struct{ subject, reply, header, body span }
 
 var getQueues = sync.Pool{New: func() any { return new(getQueue) }}
 
-const getsKept = 64 << 10 // the largest text buffer that returns to the pool
+const pooledGetsMax = 64 << 10 // the largest text buffer that returns to the pool
 
 func (g *getQueue) put(text []byte) span {
 	from := uint32(len(g.text))
@@ -52,11 +52,11 @@ func (g *getQueue) add(m *wire.Msg) {
 	g.list = append(g.list, get{g.put(m.Subject), g.put(m.Reply), g.put(m.Body[:m.Header]), g.put(m.Body[m.Header:])})
 }
 
-// size is how much the queue counts towards directWaiting.
-func (g *getQueue) size() int64 { return int64(len(g.text) + directSize*len(g.list)) }
+// size is how much the queue counts towards directWaitingMax.
+func (g *getQueue) size() int64 { return int64(len(g.text) + directOverhead*len(g.list)) }
 
 func (g *getQueue) free() {
-	if cap(g.text) <= getsKept {
+	if cap(g.text) <= pooledGetsMax {
 		g.list, g.text = g.list[:0], g.text[:0]
 		getQueues.Put(g)
 	}
@@ -133,7 +133,7 @@ func (d *directGets) tryLast(m *wire.Msg, b *sublist.Batch) bool {
 // queueGet keeps a direct get for the loop. It returns false if too many are waiting.
 func (d *directGets) queueGet(m *wire.Msg, b *sublist.Batch) bool {
 	p := d.p
-	if d.waitingBytes.Load() > directWaiting {
+	if d.waitingBytes.Load() > directWaitingMax {
 		return false
 	}
 	if p.IsLeader() {
@@ -262,10 +262,10 @@ func (d *mirrorSink) Deliver(run []wire.Msg, sub *sublist.Sub, b *sublist.Batch)
 	return p.directGets.Deliver(run, sub, b)
 }
 
-// directWaiting limits the bytes of unanswered direct gets. Each counts as its text plus directSize.
+// directWaitingMax limits the bytes of unanswered direct gets. Each counts as its text plus directOverhead.
 const (
-	directWaiting = 16 << 20
-	directSize    = 256
+	directWaitingMax = 16 << 20
+	directOverhead   = 256
 )
 
 // getDirect passes a direct get to the loop, which answers with the stored messages.
@@ -274,8 +274,8 @@ func (d *directGets) getDirect(to *jsapi.Address, who sublist.Sink, m *wire.Msg)
 	if len(m.Reply) == 0 {
 		return true
 	}
-	size := directSize + int64(len(m.Body))
-	if d.waitingBytes.Load() > directWaiting {
+	size := directOverhead + int64(len(m.Body))
+	if d.waitingBytes.Load() > directWaitingMax {
 		return false
 	}
 	d.waitingBytes.Add(size)

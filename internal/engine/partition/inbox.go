@@ -30,7 +30,7 @@ type batch struct {
 	replies []byte
 	refused []replyRef // messages that arrived when the inbox was full
 	fast    []fastMember
-	whole   []wholeBatch
+	atomic  []atomicBatch
 }
 
 // replyRef locates the reply subject of message n in batch.replies.
@@ -59,7 +59,7 @@ func (b *batch) free() {
 		return
 	}
 	clear(b.fast)
-	b.n, b.acks, b.replies, b.refused, b.fast, b.whole = 0, b.acks[:0], b.replies[:0], b.refused[:0], b.fast[:0], b.whole[:0]
+	b.n, b.acks, b.replies, b.refused, b.fast, b.atomic = 0, b.acks[:0], b.replies[:0], b.refused[:0], b.fast[:0], b.atomic[:0]
 	batches.Put(b)
 }
 
@@ -298,11 +298,11 @@ const (
 
 // HoldBack implements sublist.Slow.
 func (in *inbox) HoldBack(ctx context.Context, by int64, brief bool) (late bool) {
-	most := holdBack
+	limit := holdBack
 	if brief {
-		most = holdBackBrief
+		limit = holdBackBrief
 	}
-	ctx, cancel := context.WithTimeout(ctx, most)
+	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	stop := context.AfterFunc(ctx, func() {
 		in.mu.Lock()
@@ -428,13 +428,13 @@ func (in *inbox) noteInterest(c *Consumer) {
 }
 
 // setKnown makes the stream accept inputs for a consumer, or refuse them.
-func (in *inbox) setKnown(c *Consumer, there bool) {
+func (in *inbox) setKnown(c *Consumer, known bool) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	if in.known == nil {
 		in.known = map[string]*Consumer{}
 	}
-	if there {
+	if known {
 		in.known[c.Name] = c
 	} else {
 		delete(in.known, c.Name)

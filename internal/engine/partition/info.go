@@ -12,10 +12,10 @@ import (
 )
 
 // info describes a stream to users. It runs in the loop.
-func (p *Partition) info(answers bool) *jsapi.StreamInfo {
+func (p *Partition) info(versioned bool) *jsapi.StreamInfo {
 	st, config := p.replica.Store.State(), p.settings.latest()
 	i := &jsapi.StreamInfo{Config: *config, Created: p.Assignment().Created, Domain: p.env.Domain, Cluster: p.ClusterInfo(), Time: time.Now().UTC()}
-	if answers {
+	if versioned {
 		i.Config.Metadata = jsapi.AnswerMetadata(config.Metadata, p.env.Version)
 	}
 	i.State = jsapi.StreamState{
@@ -151,13 +151,13 @@ func (e *Env) desired(cluster string, a *meta.Assignment) *jsapi.DesiredCluster 
 }
 
 // Info describes a consumer to users. It runs in the loop.
-func (c *Consumer) Info(answers bool) *jsapi.ConsumerInfo {
+func (c *Consumer) Info(versioned bool) *jsapi.ConsumerInfo {
 	p := c.p
 	config := c.Saved.Config.FitTo(p.replica.Machine.Config())
 	i := &jsapi.ConsumerInfo{Stream: p.Name, Name: c.Name, Created: c.Saved.Created, Cluster: p.consumerClusterInfo(config), Time: time.Now().UTC()}
 	c.dispatch.Keep(p.Tenant.Listens)
 	c.dispatch.Info(p.now(), p.replica.Store, i)
-	if answers {
+	if versioned {
 		config.Metadata = jsapi.AnswerMetadata(config.Metadata, p.env.Version)
 	}
 	if c.Saved.Unnamed {
@@ -187,8 +187,8 @@ func (h Handle) ConsumerScope(pedantic bool) *jsapi.ConsumerScope {
 					return
 				}
 			}
-			for _, m := range p.leader.pendingConsumers {
-				if !yield(m.config) {
+			for _, pending := range p.leader.pendingConsumers {
+				if !yield(pending.config) {
 					return
 				}
 			}

@@ -77,9 +77,9 @@ func (p *Partition) becomeLeader(term uint64) {
 	l := &leader{p: p, replica: p.replica, term: term}
 	p.leader = l
 	p.batching.drop()
-	now, passing := p.now(), l.endTransient()
+	now, transient := p.now(), l.endTransient()
 	for _, c := range p.replica.Consumers.ByName {
-		if !passing[c] {
+		if !transient[c] {
 			l.startConsumer(now, c)
 		}
 	}
@@ -154,9 +154,9 @@ func (p *Partition) stepDown(reason string, why *jsapi.Error) {
 
 // refuseProposals answers the clients that are waiting for the log. It may or may not still commit their commands.
 func (l *leader) refuseProposals(why *jsapi.Error) {
-	flights := l.proposals
+	pending := l.proposals
 	l.proposals, l.batches, l.reporting, l.ticking, l.delayed = nil, 0, 0, false, proposal{}
-	for _, pr := range flights {
+	for _, pr := range pending {
 		switch {
 		case pr.batch != nil:
 			l.p.loop.releaseBatch(pr.batch, pr.number)

@@ -95,7 +95,7 @@ func (lp *loop) collect() bool {
 		w.batch, w.number, in.batch = in.batch, in.writers.batch, nil
 	}
 	in.active = w.batch != nil || len(w.commits)+len(w.inputs)+len(w.notes)+w.copies.Len()+len(w.interestChanged) > 0 ||
-		w.failed != nil || w.timerFired || w.term != nil || lp.canOperate() || p.leader != nil && (len(p.leader.ready) > 0 || p.ended != nil)
+		w.failed != nil || w.timerFired || w.term != nil || lp.hasReadyOp() || p.leader != nil && (len(p.leader.ready) > 0 || p.ended != nil)
 	return in.active
 }
 
@@ -179,7 +179,7 @@ func (lp *loop) handle(now int64) {
 			c.bind(now)
 		}
 	}
-	for lp.canOperate() && !lp.p.declines() {
+	for lp.hasReadyOp() && !lp.p.declines() {
 		lp.nextOp().run()
 	}
 }
@@ -213,8 +213,8 @@ func (lp *loop) applyCommits() bool {
 	return p.ended == nil
 }
 
-// canOperate reports whether the next API call can be executed.
-func (lp *loop) canOperate() bool {
+// hasReadyOp reports whether the next API call can be executed.
+func (lp *loop) hasReadyOp() bool {
 	return len(lp.ops) > 0 && (lp.ops[0].after <= lp.appliedBatch || lp.p.ended != nil)
 }
 
@@ -244,7 +244,7 @@ func (lp *loop) decline() {
 		}
 		b.free()
 	}
-	for lp.canOperate() {
+	for lp.hasReadyOp() {
 		if o := lp.nextOp(); o.anywhere && p.ended == nil {
 			o.run()
 		} else {

@@ -40,8 +40,8 @@ func (out *outbox) answerStatus(reply []byte, text string) {
 
 // refuseAll tells the publishers of a batch that none of it was stored.
 func (out *outbox) refuseAll(b *batch, why *jsapi.Error) {
-	for i := range b.whole {
-		out.refuse(b.reply(b.whole[i].replyRef), why)
+	for i := range b.atomic {
+		out.refuse(b.reply(b.atomic[i].replyRef), why)
 	}
 	out.p.batching.appliedFast(b, nil, why)
 	for _, list := range [...][]replyRef{b.acks, b.refused} {

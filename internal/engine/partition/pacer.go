@@ -37,8 +37,8 @@ func (p *pacer) wait(ctx context.Context, next, last uint64) error {
 	if n := synced - p.synced; n > 0 {
 		p.used, p.sync = now, (syncTime-p.syncTime)/time.Duration(n)
 	}
-	closer := p.last == 0 || next-p.next >= 2*(last-p.last)
-	if closer && now.Sub(p.used) < publishersIdle {
+	catchingUp := p.last == 0 || next-p.next >= 2*(last-p.last)
+	if catchingUp && now.Sub(p.used) < publishersIdle {
 		timer := time.NewTimer(min(now.Sub(p.began)+p.sync, pauseMax))
 		defer timer.Stop()
 		select {

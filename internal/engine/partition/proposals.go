@@ -21,8 +21,8 @@ const batchesMax = 2
 // second as were published per second.
 const tickEvery = int64(100 * time.Millisecond)
 
-// reportAgain is when to try again if the log had no space for a report or the time.
-const reportAgain = int64(time.Second)
+// reportRetry is when to try again if the log had no space for a report or the time.
+const reportRetry = int64(time.Second)
 
 // tick writes the current time to the log, if the state machine has something due.
 func (l *leader) tick(now int64) {
@@ -31,7 +31,7 @@ func (l *leader) tick(now int64) {
 	}
 	l.ticking = l.propose(stream.Begin(nil, stream.KindNow, now), func(stream.Result) { l.ticking = false }) == nil
 	if l.tickAt = now + tickEvery; !l.ticking {
-		l.tickAt = now + reportAgain
+		l.tickAt = now + reportRetry
 	}
 }
 
@@ -54,11 +54,11 @@ func (l *leader) proposeBatch(now int64, b *batch, number uint64) {
 	if b.n > 0 {
 		why = l.noSpace()
 	}
-	if most, near := l.p.allowance(); near && b.n > 0 && why == nil {
-		if l.batches == 0 && l.replica.Machine.Barred(command, most) {
+	if limit, near := l.p.allowance(); near && b.n > 0 && why == nil {
+		if l.batches == 0 && l.replica.Machine.Barred(command, limit) {
 			why = jsapi.ErrAccountResourcesExceeded
 		} else {
-			b.within = stream.Within(b.within[:0], command, most)
+			b.within = stream.Within(b.within[:0], command, limit)
 			command = b.within
 		}
 	}
@@ -160,7 +160,7 @@ func (l *leader) acknowledge(b *batch, out *stream.Outcome) {
 		return
 	}
 	defer l.p.out.pub.Settle() // they refer to subjects in b
-	if len(b.whole) > 0 {
+	if len(b.atomic) > 0 {
 		l.p.batching.acknowledge(b, out)
 	}
 	for _, w := range b.acks {

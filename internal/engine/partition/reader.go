@@ -37,24 +37,24 @@ func (rd *reader) direct(reply []byte, q *jsapi.MsgGetRequest) {
 }
 
 // answerWith sends the requested message, or the reason why there is none.
-func (rd *reader) answerWith(reply []byte, m *stream.Message, ok bool, err error, bare bool) {
+func (rd *reader) answerWith(reply []byte, m *stream.Message, ok bool, err error, noHeaders bool) {
 	p := rd.p
 	switch {
 	case err != nil:
 		p.out.answerStatus(reply, "500 "+err.Error())
 	case !ok:
 		p.out.answerStatus(reply, notFound)
-	case bare:
+	case noHeaders:
 		p.out.send(reply, nil, nil, m.Body)
 	default:
 		p.out.send(reply, nil, rd.directHeader(m, nil), m.Body)
 	}
 }
 
-// batchPlace is the part of a message's header that describes its batch.
-type batchPlace struct{ pending, last, upTo uint64 }
+// batchPosition is the part of a message's header that describes its batch.
+type batchPosition struct{ pending, last, upTo uint64 }
 
-func (rd *reader) directHeader(m *stream.Message, place *batchPlace) []byte {
+func (rd *reader) directHeader(m *stream.Message, pos *batchPosition) []byte {
 	p := rd.p
 	h := wire.OpenHeader(p.out.scratch[:0], m.Header, nil)
 	h = appendField(h, jsapi.HdrStream, p.Name)
@@ -62,9 +62,9 @@ func (rd *reader) directHeader(m *stream.Message, place *batchPlace) []byte {
 	h = appendNumber(h, jsapi.HdrSeq, m.Seq)
 	h = append(append(h, jsapi.HdrTimeStamp...), ": "...)
 	h = append(time.Unix(0, m.Time).UTC().AppendFormat(h, time.RFC3339Nano), "\r\n"...)
-	if place != nil {
-		h = appendNumber(h, jsapi.HdrNumPending, place.pending)
-		h = appendNumber(h, jsapi.HdrLastSeq, place.last)
+	if pos != nil {
+		h = appendNumber(h, jsapi.HdrNumPending, pos.pending)
+		h = appendNumber(h, jsapi.HdrLastSeq, pos.last)
 	}
 	p.out.scratch = append(h, "\r\n"...)
 	return p.out.scratch
@@ -79,13 +79,13 @@ func appendNumber(dst []byte, name string, value uint64) []byte {
 }
 
 // endBatch reports that no more messages follow.
-func (rd *reader) endBatch(reply []byte, place *batchPlace) {
+func (rd *reader) endBatch(reply []byte, pos *batchPosition) {
 	p := rd.p
 	h := append(p.out.scratch[:0], "NATS/1.0 "+endOfBatch+"\r\n"...)
-	h = appendNumber(h, jsapi.HdrNumPending, place.pending)
-	h = appendNumber(h, jsapi.HdrLastSeq, place.last)
-	if place.upTo > 0 {
-		h = appendNumber(h, jsapi.HdrUpToSeq, place.upTo)
+	h = appendNumber(h, jsapi.HdrNumPending, pos.pending)
+	h = appendNumber(h, jsapi.HdrLastSeq, pos.last)
+	if pos.upTo > 0 {
+		h = appendNumber(h, jsapi.HdrUpToSeq, pos.upTo)
 	}
 	p.out.scratch = append(h, "\r\n"...)
 	p.out.send(reply, nil, p.out.scratch, nil)
@@ -104,8 +104,8 @@ func (rd *reader) directBatch(reply []byte, q *jsapi.MsgGetRequest) {
 	if q.NextFor != "" {
 		filters = []string{q.NextFor}
 	}
-	var place batchPlace
-	if place.pending = rd.p.replica.Store.Pending(filters, seq); place.pending == 0 {
+	var pos batchPosition
+	if pos.pending = rd.p.replica.Store.Pending(filters, seq); pos.pending == 0 {
 		rd.p.out.answerStatus(reply, notFound)
 		return
 	}
@@ -113,34 +113,34 @@ func (rd *reader) directBatch(reply []byte, q *jsapi.MsgGetRequest) {
 	if q.MaxBytes > 0 {
 		left = q.MaxBytes
 	}
-	for n := 0; n < q.Batch && left > 0 && place.pending > 0; n++ {
+	for n := 0; n < q.Batch && left > 0 && pos.pending > 0; n++ {
 		found, ok := rd.p.replica.Store.Next(filters, seq)
 		if !ok {
 			break
 		}
-		size, ok := rd.sendDirect(reply, found.Seq, &place, q.NoHeaders)
+		size, ok := rd.sendDirect(reply, found.Seq, &pos, q.NoHeaders)
 		if !ok {
 			break
 		}
 		left -= size
 		seq = found.Seq + 1
 	}
-	rd.endBatch(reply, &place)
+	rd.endBatch(reply, &pos)
 }
 
 // sendDirect sends one message of a batch.
-func (rd *reader) sendDirect(reply []byte, seq uint64, place *batchPlace, bare bool) (size int, ok bool) {
+func (rd *reader) sendDirect(reply []byte, seq uint64, pos *batchPosition, noHeaders bool) (size int, ok bool) {
 	m, ok, err := rd.p.replica.Store.Load(seq)
 	if !ok || err != nil {
 		return 0, false
 	}
-	place.pending--
+	pos.pending--
 	var header []byte
-	if !bare {
-		header = rd.directHeader(&m, place)
+	if !noHeaders {
+		header = rd.directHeader(&m, pos)
 	}
 	rd.p.out.send(reply, nil, header, m.Body)
-	place.last = seq
+	pos.last = seq
 	return len(m.Subject) + len(m.Header) + len(m.Body), true
 }
 
@@ -164,7 +164,7 @@ func (rd *reader) directLasts(reply []byte, q *jsapi.MsgGetRequest) {
 	}
 	from, _ := slices.BinarySearch(lasts, q.Seq)
 	lasts = lasts[from:]
-	place := batchPlace{pending: uint64(len(lasts)), upTo: upTo}
+	pos := batchPosition{pending: uint64(len(lasts)), upTo: upTo}
 	left := directBytesMax
 	if q.MaxBytes > 0 {
 		left = q.MaxBytes
@@ -173,13 +173,13 @@ func (rd *reader) directLasts(reply []byte, q *jsapi.MsgGetRequest) {
 		if q.Batch > 0 && i == q.Batch || left <= 0 {
 			break
 		}
-		size, ok := rd.sendDirect(reply, seq, &place, false)
+		size, ok := rd.sendDirect(reply, seq, &pos, false)
 		if !ok {
 			break
 		}
 		left -= size
 	}
-	rd.endBatch(reply, &place)
+	rd.endBatch(reply, &pos)
 }
 
 // lastsOf finds, for each subject that matches a filter, the last message up to a sequence; ok is false if there are

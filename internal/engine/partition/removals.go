@@ -21,42 +21,42 @@ type purgeRun struct {
 }
 
 // purge proposes the next command. If it returns an error, there will be none.
-func (l *leader) purge(p *purgeRun) error {
-	before, more := l.purgeStep(p)
+func (l *leader) purge(run *purgeRun) error {
+	before, more := l.purgeStep(run)
 	if !more {
-		return l.propose(stream.Purge(l.p.now(), p.Filter, p.Seq, p.Keep), func(r stream.Result) {
-			r.Purged += p.purged
-			p.then(r)
+		return l.propose(stream.Purge(l.p.now(), run.Filter, run.Seq, run.Keep), func(r stream.Result) {
+			r.Purged += run.purged
+			run.then(r)
 		})
 	}
-	return l.propose(stream.Purge(l.p.now(), p.Filter, before, 0), func(r stream.Result) {
-		p.from, p.purged = before, p.purged+r.Purged
+	return l.propose(stream.Purge(l.p.now(), run.Filter, before, 0), func(r stream.Result) {
+		run.from, run.purged = before, run.purged+r.Purged
 		if r.Err == nil {
-			err := l.purge(p)
+			err := l.purge(run)
 			if err == nil {
 				return
 			}
 			r.Err = l.p.env.storeError(err)
 		}
-		p.then(r)
+		run.then(r)
 	})
 }
 
 // purgeStep is the sequence before which the next command should stop. more is false if one command can do the rest.
-func (l *leader) purgeStep(p *purgeRun) (before uint64, more bool) {
-	st, filters, step := l.replica.Store, []string{p.Filter}, l.replica.Machine.PurgeStep(l.p.env.RemoveMsgs)
-	if all := p.Filter == "" || p.Filter == ">"; all && p.Keep == 0 && (p.Seq == 0 || p.Seq > st.Last()) {
+func (l *leader) purgeStep(run *purgeRun) (before uint64, more bool) {
+	st, filters, step := l.replica.Store, []string{run.Filter}, l.replica.Machine.PurgeStep(l.p.env.RemoveMsgs)
+	if all := run.Filter == "" || run.Filter == ">"; all && run.Keep == 0 && (run.Seq == 0 || run.Seq > st.Last()) {
 		return 0, false // it removes whole files
 	}
-	if left := st.Pending(filters, 0); left <= step || left-step <= p.Keep {
+	if left := st.Pending(filters, 0); left <= step || left-step <= run.Keep {
 		return 0, false
 	}
-	if p.Seq == 0 && p.Keep == 0 {
-		p.Seq = st.Last() + 1 // messages that are published from now on stay
+	if run.Seq == 0 && run.Keep == 0 {
+		run.Seq = st.Last() + 1 // messages that are published from now on stay
 	}
-	for before = p.from; step > 0; step-- {
+	for before = run.from; step > 0; step-- {
 		m, ok := st.Next(filters, before)
-		if !ok || p.Seq > 0 && m.Seq >= p.Seq {
+		if !ok || run.Seq > 0 && m.Seq >= run.Seq {
 			return 0, false
 		}
 		before = m.Seq + 1

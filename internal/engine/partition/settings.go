@@ -21,8 +21,8 @@ import (
 // A leader has applied all commands of earlier terms, so this check keeps older settings out of the log. Replicas apply
 // whatever is in the log, so they stay equal even if they run different versions.
 
-// confirmAgain is how long a leader waits before it asks the meta group again.
-const confirmAgain = time.Second
+// confirmRetry is how long a leader waits before it asks the meta group again.
+const confirmRetry = time.Second
 
 // settings keeps the configuration in a partition's log up to date with its assignment.
 type settings struct {
@@ -94,7 +94,7 @@ func (l *leader) confirmRevision() {
 	p := l.p
 	p.env.Tasks.Go("confirm settings", func(ctx context.Context) {
 		revision := p.env.metadata.LatestRevision(ctx, p.ID)
-		if revision == 0 && !task.Sleep(ctx, confirmAgain) {
+		if revision == 0 && !task.Sleep(ctx, confirmRetry) {
 			return
 		}
 		p.Do(func() {

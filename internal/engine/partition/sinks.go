@@ -75,13 +75,13 @@ func (t *Tenant) Pull(to *jsapi.Address, m *wire.Msg, b *sublist.Batch) bool {
 // DirectGet passes a direct get to the stream that answers it. It returns false if there is none, or if too many gets
 // are waiting.
 func (t *Tenant) DirectGet(to *jsapi.Address, m *wire.Msg, b *sublist.Batch) bool {
-	p := t.direct(to.Stream)
+	p := t.directGetTarget(to.Stream)
 	return p != nil && p.directGets.getDirect(to, b.Origin, m)
 }
 
-// direct returns the stream that answers direct gets for a name: the stream itself, or its mirror if the stream is on
+// directGetTarget returns the stream that answers direct gets for a name: the stream itself, or its mirror if the stream is on
 // other servers.
-func (t *Tenant) direct(name string) *Partition {
+func (t *Tenant) directGetTarget(name string) *Partition {
 	if p := t.Partition([]byte(name)); p != nil {
 		if p.Assignment().Config.AllowDirect {
 			return p

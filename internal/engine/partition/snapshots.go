@@ -69,21 +69,21 @@ type outgoing struct {
 }
 
 // beginOutgoing registers a snapshot. It returns false if one is already being sent, which will report its own result.
-func (s *transfers) beginOutgoing(stream journal.ID, to consensus.Node) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	d := outgoing{stream, to}
-	if s.outgoing[d] {
+func (t *transfers) beginOutgoing(stream journal.ID, to consensus.Node) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	key := outgoing{stream, to}
+	if t.outgoing[key] {
 		return false
 	}
-	s.outgoing[d] = true
+	t.outgoing[key] = true
 	return true
 }
 
-func (s *transfers) endOutgoing(stream journal.ID, to consensus.Node) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	delete(s.outgoing, outgoing{stream, to})
+func (t *transfers) endOutgoing(stream journal.ID, to consensus.Node) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	delete(t.outgoing, outgoing{stream, to})
 }
 
 // How long a leader waits for another server to report what it has of a stream.
@@ -239,23 +239,23 @@ type incoming struct {
 
 // supersede aborts any snapshot of the stream that is still being received: its sender may be gone. Call end after the
 // new snapshot.
-func (s *transfers) supersede(id journal.ID, r io.Closer) (end func()) {
-	a := &incoming{r, make(chan struct{})}
-	s.mu.Lock()
-	before := s.incoming[id]
-	s.incoming[id] = a
-	s.mu.Unlock()
+func (t *transfers) supersede(id journal.ID, r io.Closer) (end func()) {
+	in := &incoming{r, make(chan struct{})}
+	t.mu.Lock()
+	before := t.incoming[id]
+	t.incoming[id] = in
+	t.mu.Unlock()
 	if before != nil {
 		before.from.Close()
 		<-before.over
 	}
 	return func() {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		if s.incoming[id] == a {
-			delete(s.incoming, id)
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		if t.incoming[id] == in {
+			delete(t.incoming, id)
 		}
-		close(a.over)
+		close(in.over)
 	}
 }
 

@@ -109,8 +109,8 @@ func (t *target) Propose(command []byte, applied func(*stream.Outcome)) *jsapi.E
 	if why := t.leader.noSpace(); why != nil {
 		return why
 	}
-	if most, near := (*Partition)(t).allowance(); near {
-		command = stream.Within(nil, command, most)
+	if limit, near := (*Partition)(t).allowance(); near {
+		command = stream.Within(nil, command, limit)
 	}
 	at, err := t.replica.Log.Propose(command, journal.Publish)
 	if err != nil {
@@ -123,12 +123,12 @@ func (t *target) Propose(command []byte, applied func(*stream.Outcome)) *jsapi.E
 
 // AfterProposed implements sourcing.Host.
 func (t *target) AfterProposed(run func()) {
-	flights := t.leader.proposals
-	if len(flights) == 0 {
+	pending := t.leader.proposals
+	if len(pending) == 0 {
 		run()
 		return
 	}
-	last := &flights[len(flights)-1]
+	last := &pending[len(pending)-1]
 	if before := last.after; before != nil {
 		last.after = func() { before(); run() }
 		return

@@ -16,22 +16,22 @@ type ingestSubs struct {
 	stopped bool
 }
 
-func (t *ingestSubs) set(p *Partition, subjects []string) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.stopped {
+func (s *ingestSubs) set(p *Partition, subjects []string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.stopped {
 		subjects = nil
 	}
-	account, old := p.Tenant.Account, t.subs
-	t.subs = nil
+	account, old := p.Tenant.Account, s.subs
+	s.subs = nil
 	for _, subj := range subjects {
 		if i := slices.IndexFunc(old, func(sub *sublist.Sub) bool { return sub.Subject() == subj }); i >= 0 {
-			t.subs = append(t.subs, old[i])
+			s.subs = append(s.subs, old[i])
 			old = slices.Delete(old, i, i+1)
 			continue
 		}
 		sub := sublist.NewSub(&p.inbox, []byte(subj), nil, nil)
-		t.subs = append(t.subs, sub)
+		s.subs = append(s.subs, sub)
 		account.Subscribe(sub)
 	}
 	for _, sub := range old {

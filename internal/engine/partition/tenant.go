@@ -150,31 +150,31 @@ func (t *Tenant) Readdress() {
 // OpenAll opens streams in parallel: one for each processor, and one more, since some are waiting for the disk. A
 // stream that cannot be opened refuses everything except its deletion. OpenAll returns when the streams are available,
 // and messages that expired in the meantime have been removed.
-func (t *Tenant) OpenAll(entries []*meta.Assignment) {
-	streams := make([]*Partition, len(entries))
+func (t *Tenant) OpenAll(assignments []*meta.Assignment) {
+	partitions := make([]*Partition, len(assignments))
 	var next atomic.Int64
-	some := func(context.Context) {
-		for i := int(next.Add(1)) - 1; i < len(entries); i = int(next.Add(1)) - 1 {
-			p, err := t.Load(entries[i], nil)
-			if streams[i] = p; err == nil {
+	openNext := func(context.Context) {
+		for i := int(next.Add(1)) - 1; i < len(assignments); i = int(next.Add(1)) - 1 {
+			p, err := t.Load(assignments[i], nil)
+			if partitions[i] = p; err == nil {
 				p.releaseFiles()
 			} else { // the other streams can be used
 				t.Env.Log.Error(fmt.Sprintf("Stream %q of account %q is offline: %v", p.Name, t.Account.Name, err))
 			}
 		}
 	}
-	helpers := t.Env.Tasks.Child("opening")
-	for range min(runtime.GOMAXPROCS(0), len(entries)-1) {
-		helpers.Go("streams", some)
+	workers := t.Env.Tasks.Child("opening")
+	for range min(runtime.GOMAXPROCS(0), len(assignments)-1) {
+		workers.Go("streams", openNext)
 	}
-	some(helpers.Context())
-	helpers.Close()
-	var late []<-chan struct{}
-	for _, p := range streams {
-		late = append(late, p.start())
+	openNext(workers.Context())
+	workers.Close()
+	var started []<-chan struct{}
+	for _, p := range partitions {
+		started = append(started, p.start())
 		t.Add(p)
 	}
-	t.Env.await(late)
+	t.Env.await(started)
 }
 
 // Limits returns the account's limits, or nil if it may have no streams.

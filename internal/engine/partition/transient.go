@@ -73,9 +73,9 @@ func (l *leader) awaitOrphans() {
 
 // notifyOrphans notifies the clients that are still subscribed. The others are notified when they subscribe again.
 func (l *leader) notifyOrphans() {
-	alone := l.orphanSubjects
+	subjects := l.orphanSubjects
 	l.awaitOrphans()
-	for _, to := range alone {
+	for _, to := range subjects {
 		l.notifyMissed(to)
 	}
 }

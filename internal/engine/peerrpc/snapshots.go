@@ -27,10 +27,10 @@ const (
 )
 
 const (
-	sectionMax    = 1 << 30 // the longest section
-	sectionGrowth = 1 << 20 // the first step in reading a section, so that a false length allocates little
-	sectionLength = 1 + 4 + 4
-	snapshotRetry = time.Second // the pause after a failure
+	sectionMax     = 1 << 30 // the longest section
+	sectionGrowth  = 1 << 20 // the first step in reading a section, so that a false length allocates little
+	sectionHeadLen = 1 + 4 + 4
+	snapshotRetry  = time.Second // the pause after a failure
 )
 
 var sectionCRC = crc32.MakeTable(crc32.Castagnoli)
@@ -47,7 +47,7 @@ func WriteSection(w io.Writer, kind byte, body []byte) error {
 var ErrSection = errors.New("a copy of a stream is damaged")
 
 func ReadSection(r io.Reader) (kind byte, body []byte, err error) {
-	var head [sectionLength]byte
+	var head [sectionHeadLen]byte
 	if _, err := io.ReadFull(r, head[:]); err != nil {
 		return 0, nil, err
 	}
