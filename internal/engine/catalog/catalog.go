@@ -28,7 +28,10 @@ const (
 	replicatedMagic = "dunlin catalog 2\n"
 )
 
-const catalogFile = "catalog"
+const (
+	catalogFile     = "catalog"
+	messagesDirName = "messages" // contains a directory for each stream
+)
 
 // Catalog lists the streams of a server. Each command is an assignment, and the last one for a stream counts.
 type Catalog struct {
@@ -324,9 +327,6 @@ func (c *Catalog) Save() error {
 	c.log.Release(applied)
 	return nil
 }
-
-// messagesDirName contains a directory for each stream.
-const messagesDirName = "messages"
 
 // MessagesDir returns the directory of a stream's files.
 func MessagesDir(dir string, id journal.ID) string {

@@ -4,8 +4,6 @@ import (
 	"time"
 
 	"dunlin/internal/core/consumer"
-	"dunlin/internal/core/stream"
-	"dunlin/internal/engine/replica"
 	"dunlin/internal/proto/jsapi"
 )
 
@@ -51,16 +49,6 @@ func (o *outlet) Note(e consumer.Event) {
 		})
 	case consumer.Inactive:
 		p.leader.inactive = append(p.leader.inactive, c)
-	}
-}
-
-// deleteInactive deletes consumers that have been unused for too long.
-func (l *leader) deleteInactive() {
-	inactive := l.inactive
-	l.inactive = nil
-	for _, c := range inactive {
-		command := replica.AppendDelete(replica.ConsumerCommand(l.p.now()), c.Name)
-		_ = l.proposeAs(l.kindFor(c.Saved.Config), command, func(stream.Result) { l.p.Tenant.adviseConsumer("delete", c) }) // the consumer will report again that it is unused
 	}
 }
 

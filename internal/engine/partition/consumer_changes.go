@@ -83,6 +83,16 @@ func (c *Consumer) Delete(then func(), fail func(*jsapi.Error)) {
 	}, fail)
 }
 
+// deleteInactive deletes consumers that have been unused for too long.
+func (l *leader) deleteInactive() {
+	inactive := l.inactive
+	l.inactive = nil
+	for _, c := range inactive {
+		command := replica.AppendDelete(replica.ConsumerCommand(l.p.now()), c.Name)
+		_ = l.proposeAs(l.kindFor(c.Saved.Config), command, func(stream.Result) { l.p.Tenant.adviseConsumer("delete", c) }) // the consumer will report again that it is unused
+	}
+}
+
 // Pause pauses the consumer until a time. The zero time, or one in the past, resumes it; remaining is then 0.
 func (c *Consumer) Pause(at time.Time, then func(remaining time.Duration), fail func(*jsapi.Error)) {
 	now, until, before := c.p.now(), int64(0), c.State.PausedUntil

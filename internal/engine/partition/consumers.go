@@ -2,6 +2,7 @@ package partition
 
 import (
 	"slices"
+	"strings"
 
 	"dunlin/internal/base/clock"
 	"dunlin/internal/core/account"
@@ -49,6 +50,13 @@ func (l *leader) consumers() []*Consumer {
 			list = append(list, c)
 		}
 	}
+	return list
+}
+
+// visible returns the consumers that users can see, by name. It runs in the loop.
+func (l *leader) visible() []*Consumer {
+	list := slices.DeleteFunc(l.consumers(), func(c *Consumer) bool { return c.Saved.Config.Direct })
+	slices.SortFunc(list, func(a, b *Consumer) int { return strings.Compare(a.Name, b.Name) })
 	return list
 }
 

@@ -28,6 +28,15 @@ type directGets struct {
 	queued  *getQueue // the gets that wait for the next commit index
 }
 
+// directGroup is the queue group of all servers that answer direct gets.
+const directGroup = "_sys_"
+
+// directWaitingMax limits the bytes of unanswered direct gets. Each counts as its text plus directOverhead.
+const (
+	directWaitingMax = 16 << 20
+	directOverhead   = 256
+)
+
 // getQueue holds waiting direct gets, with their text.
 type getQueue struct {
 	list []get
@@ -61,9 +70,6 @@ func (g *getQueue) free() {
 		getQueues.Put(g)
 	}
 }
-
-// directGroup is the queue group of all servers that answer direct gets.
-const directGroup = "_sys_"
 
 // updateSubs makes the leader answer direct gets, if the stream's configuration allows them.
 func (d *directGets) updateSubs() {
@@ -261,12 +267,6 @@ func (d *mirrorSink) Deliver(run []wire.Msg, sub *sublist.Sub, b *sublist.Batch)
 	}
 	return p.directGets.Deliver(run, sub, b)
 }
-
-// directWaitingMax limits the bytes of unanswered direct gets. Each counts as its text plus directOverhead.
-const (
-	directWaitingMax = 16 << 20
-	directOverhead   = 256
-)
 
 // getDirect passes a direct get to the loop, which answers with the stored messages.
 func (d *directGets) getDirect(to *jsapi.Address, who sublist.Sink, m *wire.Msg) bool {

@@ -90,12 +90,6 @@ const (
 
 type span struct{ from, to uint32 }
 
-func (in *inbox) put(text []byte) span {
-	from := uint32(len(in.text))
-	in.text = append(in.text, text...)
-	return span{from, uint32(len(in.text))}
-}
-
 // commit is a command that the log has committed.
 type commit struct {
 	at      journal.Position
@@ -194,6 +188,12 @@ func (in *inbox) currentBatch() *batch {
 		in.writers.batch++
 	}
 	return in.batch
+}
+
+func (in *inbox) put(text []byte) span {
+	from := uint32(len(in.text))
+	in.text = append(in.text, text...)
+	return span{from, uint32(len(in.text))}
 }
 
 // Deliver implements sublist.Sink for messages that the stream stores.

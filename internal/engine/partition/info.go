@@ -167,13 +167,6 @@ func (c *Consumer) Info(versioned bool) *jsapi.ConsumerInfo {
 	return i
 }
 
-// visible returns the consumers that users can see, by name. It runs in the loop.
-func (l *leader) visible() []*Consumer {
-	list := slices.DeleteFunc(l.consumers(), func(c *Consumer) bool { return c.Saved.Config.Direct })
-	slices.SortFunc(list, func(a, b *Consumer) int { return strings.Compare(a.Name, b.Name) })
-	return list
-}
-
 // ConsumerScope returns what is needed to validate a consumer's configuration.
 func (h Handle) ConsumerScope(pedantic bool) *jsapi.ConsumerScope {
 	p := h.p

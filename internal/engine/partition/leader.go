@@ -6,9 +6,7 @@ import (
 	"dunlin/internal/base/clock"
 	"dunlin/internal/base/task"
 	"dunlin/internal/core/consumer"
-	"dunlin/internal/core/stream"
 	"dunlin/internal/core/sublist"
-	"dunlin/internal/engine/journal"
 	"dunlin/internal/engine/local"
 	"dunlin/internal/engine/replica"
 	"dunlin/internal/engine/sourcing"
@@ -57,19 +55,6 @@ type leader struct {
 
 	orphans        orphans
 	orphanSubjects []string // deliver subjects for awaitOrphans
-}
-
-// proposal is a pending command, with the clients that wait for it.
-type proposal struct {
-	at       journal.Position
-	batch    *batch // nil unless the command contains messages
-	number   uint64 // the batch's number
-	then     func(stream.Result)
-	report   bool
-	command  []byte                // only while it waits for space in the log
-	confirms []byte                // reply subjects of acknowledgements, each preceded by its length
-	copied   func(*stream.Outcome) // for messages of other streams
-	after    func()                // see AfterProposed
 }
 
 // becomeLeader begins to lead the stream. The replica has applied everything that was committed before.
@@ -149,23 +134,6 @@ func (p *Partition) stepDown(reason string, why *jsapi.Error) {
 	p.batching.drop()
 	if l.stopping != nil {
 		l.stopping()
-	}
-}
-
-// refuseProposals answers the clients that are waiting for the log. It may or may not still commit their commands.
-func (l *leader) refuseProposals(why *jsapi.Error) {
-	pending := l.proposals
-	l.proposals, l.batches, l.reporting, l.ticking, l.delayed = nil, 0, 0, false, proposal{}
-	for _, pr := range pending {
-		switch {
-		case pr.batch != nil:
-			l.p.loop.releaseBatch(pr.batch, pr.number)
-			if !l.p.Replicated() { // otherwise the next leader may commit it, and the publisher tries again
-				l.p.out.refuseAll(pr.batch, why)
-			}
-		case pr.then != nil:
-			pr.then(stream.Result{Err: why})
-		}
 	}
 }
 

@@ -1,7 +1,6 @@
 package partition
 
 import (
-	"bytes"
 	"errors"
 	"strconv"
 	"time"
@@ -23,6 +22,19 @@ const tickEvery = int64(100 * time.Millisecond)
 
 // reportRetry is when to try again if the log had no space for a report or the time.
 const reportRetry = int64(time.Second)
+
+// proposal is a pending command, with the clients that wait for it.
+type proposal struct {
+	at       journal.Position
+	batch    *batch // nil unless the command contains messages
+	number   uint64 // the batch's number
+	then     func(stream.Result)
+	report   bool
+	command  []byte                // only while it waits for space in the log
+	confirms []byte                // reply subjects of acknowledgements, each preceded by its length
+	copied   func(*stream.Outcome) // for messages of other streams
+	after    func()                // see AfterProposed
+}
 
 // tick writes the current time to the log, if the state machine has something due.
 func (l *leader) tick(now int64) {
@@ -149,6 +161,23 @@ func (l *leader) committed(c *commit) {
 	}
 }
 
+// refuseProposals answers the clients that are waiting for the log. It may or may not still commit their commands.
+func (l *leader) refuseProposals(why *jsapi.Error) {
+	pending := l.proposals
+	l.proposals, l.batches, l.reporting, l.ticking, l.delayed = nil, 0, 0, false, proposal{}
+	for _, pr := range pending {
+		switch {
+		case pr.batch != nil:
+			l.p.loop.releaseBatch(pr.batch, pr.number)
+			if !l.p.Replicated() { // otherwise the next leader may commit it, and the publisher tries again
+				l.p.out.refuseAll(pr.batch, why)
+			}
+		case pr.then != nil:
+			pr.then(stream.Result{Err: why})
+		}
+	}
+}
+
 // acksBytes is how many bytes of acknowledgements are collected before they are delivered.
 const acksBytes = 8 << 10
 
@@ -184,25 +213,6 @@ func (l *leader) acknowledge(b *batch, out *stream.Outcome) {
 		var m wire.Msg
 		l.p.out.acks = m.ComposeBehind(l.p.out.acks, b.reply(w), nil, nil, l.p.out.scratch)
 		l.p.out.pub.Publish(&m, l.p.out.pub.Lookup(m.Subject), true)
-	}
-}
-
-// removeMsg removes one message. With erase, it calls done once the message has been overwritten on the disk.
-func (l *leader) removeMsg(seq uint64, erase bool, done func(*jsapi.Error)) {
-	r, now := l.replica, l.p.now()
-	command, body := stream.Remove(now, seq), []byte(nil)
-	if erase && r.Durable() {
-		if m, ok, err := r.Store.Load(seq); ok && err == nil {
-			command, body = stream.Erase(now, seq, m.Body), bytes.Clone(m.Body)
-		}
-	}
-	err := l.propose(command, func(result stream.Result) {
-		if result.Err != nil || !r.EraseLast(body, done) {
-			done(result.Err)
-		}
-	})
-	if err != nil {
-		done(l.p.env.storeError(err))
 	}
 }
 

@@ -1,14 +1,33 @@
 package partition
 
 import (
-	"dunlin/internal/core/meta"
+	"bytes"
+
 	"dunlin/internal/core/stream"
-	"dunlin/internal/engine/journal"
 	"dunlin/internal/proto/jsapi"
 )
 
 // removeMsgs is roughly the limit of messages that one command removes. That takes a few milliseconds.
 const removeMsgs = 1 << 14
+
+// removeMsg removes one message. With erase, it calls done once the message has been overwritten on the disk.
+func (l *leader) removeMsg(seq uint64, erase bool, done func(*jsapi.Error)) {
+	r, now := l.replica, l.p.now()
+	command, body := stream.Remove(now, seq), []byte(nil)
+	if erase && r.Durable() {
+		if m, ok, err := r.Store.Load(seq); ok && err == nil {
+			command, body = stream.Erase(now, seq, m.Body), bytes.Clone(m.Body)
+		}
+	}
+	err := l.propose(command, func(result stream.Result) {
+		if result.Err != nil || !r.EraseLast(body, done) {
+			done(result.Err)
+		}
+	})
+	if err != nil {
+		done(l.p.env.storeError(err))
+	}
+}
 
 // purgeRun is a purge that a client is waiting for. If it removes many messages, it takes several commands, and
 // publishers are served in between. If the server crashes or the leader changes, it ends early, and the client gets an
@@ -62,26 +81,4 @@ func (l *leader) purgeStep(run *purgeRun) (before uint64, more bool) {
 		before = m.Seq + 1
 	}
 	return before, true
-}
-
-// configure proposes the settings of the assignment that wanted returns. If lower limits would remove many messages,
-// they are lowered in steps, and publishers are served in between.
-func (l *leader) configure(kind journal.Kind, wanted func() *meta.Assignment, then func(stream.Result)) error {
-	a := wanted()
-	now, config := l.p.now(), *a.Config
-	more := l.replica.Machine.SettingsStep(&config, now, l.p.env.RemoveMsgs)
-	command, err := stream.RevisedSettings(now, &config, a.SettingsRevision())
-	if err != nil {
-		return err
-	}
-	return l.proposeAs(kind, command, func(r stream.Result) {
-		if more && r.Err == nil {
-			err := l.configure(kind, wanted, then)
-			if err == nil {
-				return
-			}
-			r.Err = l.p.env.storeError(err)
-		}
-		then(r)
-	})
 }

@@ -12,8 +12,6 @@ import (
 	"dunlin/internal/proto/jsapi"
 )
 
-// Every stream with files is read once a week, slowly, so that a failing disk is noticed before its data is needed, and
-// while other replicas still have it.
 const (
 	scrubFirst = time.Hour // after the start
 	scrubEvery = 7 * 24 * time.Hour
@@ -21,6 +19,8 @@ const (
 	scrubPause = 200 * time.Millisecond
 )
 
+// Scrub reads every stream with files once a week, slowly, so that a failing disk is noticed before its data is needed,
+// and while other replicas still have it.
 func (e *Env) Scrub(ctx context.Context) {
 	read := map[journal.ID]time.Time{}
 	for task.Sleep(ctx, scrubFirst) {

@@ -106,6 +106,28 @@ func (l *leader) confirmRevision() {
 	})
 }
 
+// configure proposes the settings of the assignment that wanted returns. If lower limits would remove many messages,
+// they are lowered in steps, and publishers are served in between.
+func (l *leader) configure(kind journal.Kind, wanted func() *meta.Assignment, then func(stream.Result)) error {
+	a := wanted()
+	now, config := l.p.now(), *a.Config
+	more := l.replica.Machine.SettingsStep(&config, now, l.p.env.RemoveMsgs)
+	command, err := stream.RevisedSettings(now, &config, a.SettingsRevision())
+	if err != nil {
+		return err
+	}
+	return l.proposeAs(kind, command, func(r stream.Result) {
+		if more && r.Err == nil {
+			err := l.configure(kind, wanted, then)
+			if err == nil {
+				return
+			}
+			r.Err = l.p.env.storeError(err)
+		}
+		then(r)
+	})
+}
+
 // configure changes the settings of the stream, and returns when they are in force.
 func (s *settings) configure(config *jsapi.StreamConfig, kind journal.Kind) error {
 	p := s.p

@@ -43,6 +43,9 @@ func (e *Env) NewTenant(acc *account.Account, limits *jsapi.AccountLimits) *Tena
 	return t
 }
 
+// Limits returns the account's limits, or nil if it may have no streams.
+func (t *Tenant) Limits() *jsapi.AccountLimits { return t.Quota.Limits() }
+
 func (t *Tenant) Partition(name []byte) *Partition {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
@@ -176,6 +179,3 @@ func (t *Tenant) OpenAll(assignments []*meta.Assignment) {
 	}
 	t.Env.await(started)
 }
-
-// Limits returns the account's limits, or nil if it may have no streams.
-func (t *Tenant) Limits() *jsapi.AccountLimits { return t.Quota.Limits() }
