@@ -12,7 +12,6 @@ func (o *outlet) Note(e consumer.Event) {
 	c := (*Consumer)(o)
 	p := c.p
 	of, domain := p.Name+"."+c.Name, p.env.Domain
-	event := func(kind string) jsapi.Event { return NewEvent(kind) }
 	publish := func(subject string, v any) { p.Tenant.Client.Publish(subject+of, "", nil, jsapi.Encode(v)) }
 	group := ""
 	if groups := c.Saved.Config.PriorityGroups; len(groups) > 0 {
@@ -24,28 +23,28 @@ func (o *outlet) Note(e consumer.Event) {
 	switch e.Kind {
 	case consumer.Acked:
 		publish(jsapi.SubjectConsumerAcks, &jsapi.ConsumerAckMetric{
-			Event: event(jsapi.TypeConsumerAckMetric), Stream: p.Name, Consumer: c.Name, ConsumerSeq: e.ConsumerSeq, StreamSeq: e.StreamSeq,
+			Event: NewEvent(jsapi.TypeConsumerAckMetric), Stream: p.Name, Consumer: c.Name, ConsumerSeq: e.ConsumerSeq, StreamSeq: e.StreamSeq,
 			Delay: time.Duration(e.Delay), Deliveries: e.Count, Domain: domain,
 		})
 	case consumer.Refused:
-		refused.Event = event(jsapi.TypeNak)
+		refused.Event = NewEvent(jsapi.TypeNak)
 		publish(jsapi.SubjectNak, &refused)
 	case consumer.Terminated:
-		refused.Event = event(jsapi.TypeTerminated)
+		refused.Event = NewEvent(jsapi.TypeTerminated)
 		publish(jsapi.SubjectTerminated, &refused)
 	case consumer.Exhausted:
 		publish(jsapi.SubjectMaxDeliver, &jsapi.MaxDeliver{
-			Event: event(jsapi.TypeMaxDeliver), Stream: p.Name, Consumer: c.Name, StreamSeq: e.StreamSeq, Deliveries: e.Count, Domain: domain,
+			Event: NewEvent(jsapi.TypeMaxDeliver), Stream: p.Name, Consumer: c.Name, StreamSeq: e.StreamSeq, Deliveries: e.Count, Domain: domain,
 		})
 	case consumer.DeadLetter:
 		p.leader.publishDeadLetter(c, e.StreamSeq, e.Count, e.Text)
 	case consumer.Pinned:
 		publish(jsapi.SubjectPinned, &jsapi.Pinned{
-			Event: event(jsapi.TypePinned), Account: p.Tenant.Account.Name, Stream: p.Name, Consumer: c.Name, Domain: domain, Group: group, PinnedID: e.Text,
+			Event: NewEvent(jsapi.TypePinned), Account: p.Tenant.Account.Name, Stream: p.Name, Consumer: c.Name, Domain: domain, Group: group, PinnedID: e.Text,
 		})
 	case consumer.Unpinned:
 		publish(jsapi.SubjectUnpinned, &jsapi.Unpinned{
-			Event: event(jsapi.TypeUnpinned), Account: p.Tenant.Account.Name, Stream: p.Name, Consumer: c.Name, Domain: domain, Group: group, Reason: e.Text,
+			Event: NewEvent(jsapi.TypeUnpinned), Account: p.Tenant.Account.Name, Stream: p.Name, Consumer: c.Name, Domain: domain, Group: group, Reason: e.Text,
 		})
 	case consumer.Inactive:
 		p.leader.inactive = append(p.leader.inactive, c)

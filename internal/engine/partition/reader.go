@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 	"time"
@@ -109,10 +110,7 @@ func (rd *reader) directBatch(reply []byte, q *jsapi.MsgGetRequest) {
 		rd.p.out.answerStatus(reply, notFound)
 		return
 	}
-	left := directBytesMax
-	if q.MaxBytes > 0 {
-		left = q.MaxBytes
-	}
+	left := cmp.Or(max(0, q.MaxBytes), directBytesMax)
 	for n := 0; n < q.Batch && left > 0 && pos.pending > 0; n++ {
 		found, ok := rd.p.replica.Store.Next(filters, seq)
 		if !ok {
@@ -165,10 +163,7 @@ func (rd *reader) directLasts(reply []byte, q *jsapi.MsgGetRequest) {
 	from, _ := slices.BinarySearch(lasts, q.Seq)
 	lasts = lasts[from:]
 	pos := batchPosition{pending: uint64(len(lasts)), upTo: upTo}
-	left := directBytesMax
-	if q.MaxBytes > 0 {
-		left = q.MaxBytes
-	}
+	left := cmp.Or(max(0, q.MaxBytes), directBytesMax)
 	for i, seq := range lasts {
 		if q.Batch > 0 && i == q.Batch || left <= 0 {
 			break

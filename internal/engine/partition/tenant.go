@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"runtime"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -55,11 +57,7 @@ func (t *Tenant) Partition(name []byte) *Partition {
 func (t *Tenant) Partitions() []*Partition {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
-	list := make([]*Partition, 0, len(t.streams))
-	for _, p := range t.streams {
-		list = append(list, p)
-	}
-	return list
+	return slices.AppendSeq(make([]*Partition, 0, len(t.streams)), maps.Values(t.streams))
 }
 
 // Close stops the streams of an account that may no longer have any. Their files stay.

@@ -27,11 +27,15 @@ func IsCurrent(r consensus.ReplicaStatus) bool {
 
 // LeaderOf is the server that leads a group, 0 if there is none.
 func LeaderOf(log *consensus.Log, servers map[consensus.Node]consensus.Node) consensus.Node {
-	leader := log.Leader()
-	if server, ok := servers[leader]; ok {
+	return serverOf(log.Leader(), servers)
+}
+
+// serverOf is the server of a replica. The meta group needs no map: its replicas have the numbers of their servers.
+func serverOf(replica consensus.Node, servers map[consensus.Node]consensus.Node) consensus.Node {
+	if server, ok := servers[replica]; ok {
 		return server
 	}
-	return leader // in the meta group, replicas have the numbers of their servers
+	return replica
 }
 
 // HasLeader reports whether a group has a leader, on a server that is up.
@@ -64,10 +68,7 @@ func GroupName(id journal.ID, config *jsapi.StreamConfig) string {
 // DescribeMembers describes a group's members; servers maps replicas to servers. Only the leader knows their progress.
 func (n *Network) DescribeMembers(status consensus.Status, servers map[consensus.Node]consensus.Node) (list []*jsapi.PeerInfo) {
 	of := func(replica consensus.Node) *jsapi.PeerInfo {
-		server, ok := servers[replica]
-		if !ok {
-			server = replica // in the meta group, replicas have the numbers of their servers
-		}
+		server := serverOf(replica, servers)
 		return &jsapi.PeerInfo{Name: n.ServerName(server), Peer: PeerID(server), Offline: !n.IsUp(server), Current: replica == status.Leader}
 	}
 	for _, r := range status.Replicas {
@@ -79,10 +80,8 @@ func (n *Network) DescribeMembers(status consensus.Status, servers map[consensus
 		list = append(list, p)
 	}
 	if status.Replicas == nil {
-		for _, nodes := range [...][]consensus.Node{status.Members.Voters, status.Members.Learners} {
-			for _, member := range nodes {
-				list = append(list, of(member))
-			}
+		for _, member := range slices.Concat(status.Members.Voters, status.Members.Learners) {
+			list = append(list, of(member))
 		}
 	}
 	slices.SortFunc(list, func(a, b *jsapi.PeerInfo) int { return strings.Compare(a.Name, b.Name) })
@@ -101,28 +100,22 @@ func (n *Network) DescribeGroup(log *consensus.Log, servers map[consensus.Node]c
 		ID: PeerID(n.Self), State: sysapi.RaftFollower, Size: len(status.Members.Voters), Quorum: len(status.Members.Voters)/2 + 1,
 		Committed: status.Committed, Applied: status.Applied, Term: status.Term, LastIndex: status.Last, Peers: map[string]sysapi.RaftPeer{},
 	}
-	server := func(replica consensus.Node) consensus.Node {
-		if s, ok := servers[replica]; ok {
-			return s
-		}
-		return replica
-	}
 	if status.Leader != 0 {
-		if g.Leader = PeerID(server(status.Leader)); g.Leader == g.ID {
+		if g.Leader = PeerID(serverOf(status.Leader, servers)); g.Leader == g.ID {
 			g.State = sysapi.RaftLeader
 		}
 	}
 	for _, member := range slices.Concat(status.Members.Voters, status.Members.Learners) {
-		if at := server(member); at != n.Self {
+		if at := serverOf(member, servers); at != n.Self {
 			g.Peers[PeerID(at)] = sysapi.RaftPeer{Name: n.ServerName(at), Known: true}
 		}
 	}
 	for _, r := range status.Replicas {
-		if p, ok := g.Peers[PeerID(server(r.Replica))]; ok {
+		if p, ok := g.Peers[PeerID(serverOf(r.Replica, servers))]; ok {
 			if p.Match = r.Match; !r.Heard.IsZero() {
 				p.LastSeen = time.Since(r.Heard).String()
 			}
-			g.Peers[PeerID(server(r.Replica))] = p
+			g.Peers[PeerID(serverOf(r.Replica, servers))] = p
 		}
 	}
 	return g
