@@ -65,8 +65,8 @@ func TestAnAccountLosesItsStreamsUnderLoad(t *testing.T) {
 	}
 }
 
-// TestStreamsAreMadeWhileTheirAccountLosesThem: each stream either exists later, or its creator got an error.
-func TestStreamsAreMadeWhileTheirAccountLosesThem(t *testing.T) {
+// TestStreamsAreCreatedWhileTheirAccountLosesThem: each stream either exists later, or its creator got an error.
+func TestStreamsAreCreatedWhileTheirAccountLosesThem(t *testing.T) {
 	limits := streamtest.Unlimited
 	for range 30 {
 		w := streamtest.Start(t, disk.NewMem())

@@ -141,7 +141,7 @@ func (h lastError) Handle(_ context.Context, r slog.Record) error {
 	return nil
 }
 
-// TestCloneIsReported: the log names the folder that has the messages.
+// TestCloneIsReported: the log names the directory that has the messages.
 func TestCloneIsReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f, original := withOlderClone(t)
@@ -152,7 +152,7 @@ func TestCloneIsReported(t *testing.T) {
 		time.Sleep(3 * time.Second)
 		dirs, err := original.List("js/messages")
 		if err != nil || len(dirs) != 1 || !streamtest.MessagesContain(t, original, "only the original") {
-			t.Fatalf("the server has the folders %v: %v", dirs, err)
+			t.Fatalf("the server has the directories %v: %v", dirs, err)
 		}
 		if got := text.Load(); got == nil || !strings.Contains(*got, dirs[0].Name) {
 			t.Errorf("the log does not name %s", dirs[0].Name)
@@ -184,7 +184,7 @@ func TestCommandsFreeTheSpace(t *testing.T) {
 				f.Expect("$JS.API.STREAM.NAMES", "", `"total":0`)
 				for self, w := range f.All() {
 					if dirs, err := w.FS.List("js/messages"); len(dirs) > 0 {
-						t.Errorf("server %d has the folders %v: %v", self, dirs, err)
+						t.Errorf("server %d has the directories %v: %v", self, dirs, err)
 					}
 				}
 			})

@@ -13,7 +13,7 @@ import (
 	"dunlin/internal/testkit/streamtest"
 )
 
-// TestCheck checks an intact folder, encrypted or not, and finds a changed byte in it.
+// TestCheck checks an intact directory, encrypted or not, and finds a changed byte in it.
 func TestCheck(t *testing.T) {
 	for _, keys := range []vault.Keys{{}, {Now: "secret"}} {
 		fs := disk.NewMem()
@@ -38,13 +38,13 @@ func TestCheck(t *testing.T) {
 				t.Errorf("%d bytes were read, and the last progress says %d", found.Bytes, read)
 			}
 			if fs.Changes() != before {
-				t.Errorf("the folder was changed")
+				t.Errorf("the directory was changed")
 			}
 			return found
 		}
 		found := check()
 		if found.Damaged() || len(found.Streams) != 2 || found.Streams[1].Name != "TWO" || found.Streams[1].Messages+found.Streams[1].Changes < 499 {
-			t.Fatalf("a whole folder: %+v", found)
+			t.Fatalf("an intact directory: %+v", found)
 		}
 		damageSegment(t, fs, found.Streams[1].ID)
 		found = check()

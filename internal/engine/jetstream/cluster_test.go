@@ -14,8 +14,8 @@ import (
 	"dunlin/internal/testkit/streamtest"
 )
 
-// TestServersFindEachOther: servers form a cluster for streams once most of the servers in the configuration are there.
-// Streams that one of them already had are kept.
+// TestServersFindEachOther: servers form a cluster for streams once a majority of the configured servers is up. Streams
+// that one of them already had are kept.
 func TestServersFindEachOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fs := disk.NewMem()

@@ -109,7 +109,7 @@ func TestConversionWaitsForSpace(t *testing.T) {
 	}
 }
 
-// TestConversionOfAClosedStream: the roster changes while the stream's server has not opened it, as during a start.
+// TestConversionOfAClosedStream: the metadata changes while the stream's server has not opened it, as during a start.
 func TestConversionOfAClosedStream(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newConversion(t, "file")
@@ -119,8 +119,8 @@ func TestConversionOfAClosedStream(t *testing.T) {
 			t.Fatal(err)
 		}
 		w.FS.Script(nil)
-		if decider := c.MetaLeader(); decider.Servers[c.home] != nil { // the meta leader needs the account for the call
-			decider.SystemRequest("META.LEADER.STEPDOWN", "")
+		if leader := c.MetaLeader(); leader.Servers[c.home] != nil { // the meta leader needs the account for the call
+			leader.SystemRequest("META.LEADER.STEPDOWN", "")
 			time.Sleep(time.Second)
 		}
 		c.move()

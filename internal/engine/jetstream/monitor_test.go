@@ -19,11 +19,11 @@ func TestJszOfSomeStreams(t *testing.T) {
 			name := fmt.Sprint("S", i)
 			w.API("STREAM.CREATE."+name, fmt.Sprintf(`{"name":%q,"subjects":[%q]}`, name, name), nil)
 		}
-		for most, want := range map[int]int{0: 5, 2: 2, 9: 5} {
+		for limit, want := range map[int]int{0: 5, 2: 2, 9: 5} {
 			var j sysapi.Jsz
-			w.Engine.Jsz(&sysapi.JszQuery{Accounts: true, Limit: 10, Streams: true, Led: true, Raft: true, MaxStreams: most}, &j)
+			w.Engine.Jsz(&sysapi.JszQuery{Accounts: true, Limit: 10, Streams: true, Led: true, Raft: true, MaxStreams: limit}, &j)
 			if got := len(j.AccountDetails[0].Streams); got != want || j.StreamsLeader != 5 {
-				t.Errorf("of at most %d streams, %d are described and %d counted", most, got, j.StreamsLeader)
+				t.Errorf("of at most %d streams, %d are described and %d counted", limit, got, j.StreamsLeader)
 			}
 		}
 	})

@@ -33,7 +33,7 @@ var (
 //     once;
 //   - all replicas are equal.
 func TestSimulated(t *testing.T) {
-	passed, publishes, copies := time.Duration(0), 0, int64(0)
+	passed, publishes, snapshots := time.Duration(0), 0, int64(0)
 	for seed := *simulateFirst; passed < short.Count(*simulate); seed++ {
 		ok := t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -42,17 +42,17 @@ func TestSimulated(t *testing.T) {
 				s.run()
 				passed += time.Since(began)
 				publishes += len(s.acked)
-				copies += s.Snapshots.Load()
+				snapshots += s.Snapshots.Load()
 			})
 		})
 		if !ok {
 			t.Fatalf("seed %d failed after %s of simulated time in all", seed, passed)
 		}
 	}
-	t.Logf("%s have passed, with %d acknowledged messages and %d copies of the stream", passed, publishes, copies)
+	t.Logf("%s have passed, with %d acknowledged messages and %d snapshots", passed, publishes, snapshots)
 }
 
-// simulation is a flock with its clients.
+// simulation is a cluster with its clients.
 type simulation struct {
 	*streamtest.Cluster
 	faults *rand.Rand
@@ -64,7 +64,7 @@ type simulation struct {
 func newSimulation(t *testing.T, seed uint64) *simulation {
 	f := &streamtest.Cluster{T: t, Random: rand.New(rand.NewPCG(seed, 24)), Skew: map[consensus.Node]time.Duration{}}
 	s := &simulation{Cluster: f, faults: rand.New(rand.NewPCG(seed, 25)), size: 2000, acked: map[uint64]string{}, worked: map[string]bool{}}
-	if seed%2 == 0 { // servers that were away need a copy of the stream
+	if seed%2 == 0 { // servers that were away need a snapshot
 		f.Journal, s.size = streamtest.SmallJournal, 50_000
 	}
 	for self := range consensus.Node(3) {
@@ -121,16 +121,16 @@ func (s *simulation) disturb() {
 		clear(s.Skew)
 		s.Mu.Unlock()
 	case 3:
-		s.order("STREAM.UPDATE.S", simulatedStream(1+2*s.faults.IntN(2)))
+		s.callAsync("STREAM.UPDATE.S", simulatedStream(1+2*s.faults.IntN(2)))
 	case 4:
-		s.order("STREAM.LEADER.STEPDOWN.S", "")
+		s.callAsync("STREAM.LEADER.STEPDOWN.S", "")
 	default:
 		s.InjectFault(s.faults)
 	}
 }
 
-// order calls the API without waiting, because there may be no majority.
-func (s *simulation) order(call, body string) {
+// callAsync calls the API without waiting, because there may be no majority.
+func (s *simulation) callAsync(call, body string) {
 	for _, w := range s.All() {
 		w.Client.Request("$JS.API."+call, "nobody", nil, []byte(body))
 	}

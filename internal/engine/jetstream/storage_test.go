@@ -267,8 +267,8 @@ func TestNoSpaceForTheTime(t *testing.T) {
 	})
 }
 
-// If messages were removed while a stream was at rest, its consumers must count their pending messages again.
-func TestPendingAfterARest(t *testing.T) {
+// If messages were removed while a stream was idle, its consumers must count their pending messages again.
+func TestPendingAfterIdle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := streamtest.Start(t, disk.NewMem())
 		w.API("STREAM.CREATE.S", `{"name":"S","subjects":["s"]}`, nil)

@@ -12,10 +12,10 @@ import (
 	"dunlin/internal/testkit/streamtest"
 )
 
-// TestSlowServersBeginAGroup: servers form a cluster even if agreeing to it takes them a round trip of 500 ms and two
+// TestSlowServersBootstrap: servers form a cluster even if agreeing to it takes them a round trip of 500 ms and two
 // syncs of 2 s. The test delays their frames instead of their disks, because they hold a lock during those syncs, which
 // would stop simulated time.
-func TestSlowServersBeginAGroup(t *testing.T) {
+func TestSlowServersBootstrap(t *testing.T) {
 	const frameFound = 3
 	synctest.Test(t, func(t *testing.T) {
 		f := &streamtest.Cluster{T: t, Discover: true}

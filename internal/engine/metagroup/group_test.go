@@ -12,9 +12,9 @@ import (
 	"dunlin/internal/testkit/streamtest"
 )
 
-// TestOldDecisions: a restarted server replays earlier decisions. This must not leave a stream that was created and
+// TestReplayOfOldCommands: a restarted server replays earlier meta commands. This must not leave a stream that was created and
 // deleted in the meantime, or restore a stream's former limits.
-func TestOldDecisions(t *testing.T) {
+func TestReplayOfOldCommands(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := streamtest.NewCluster(t)
 		want := func(subject, body, part string) {

@@ -76,7 +76,7 @@ func TestReplicaLearnsLater(t *testing.T) {
 	})
 }
 
-// TestServerComesLate: a server joins when the journals no longer contain how the list of streams was created.
+// TestServerComesLate: a server joins when the journals no longer contain the start of the meta group's log.
 func TestServerComesLate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := &streamtest.Cluster{T: t, Discover: true}
@@ -210,9 +210,9 @@ func TestServerIsRemovedBeforeItIsReplaced(t *testing.T) {
 	})
 }
 
-// TestRemovedServerSaysSo: if a removed server returns with its old files, it reports that as the reason for not being
+// TestRemovedServerIsUnhealthy: if a removed server returns with its old files, it reports that as the reason for not being
 // healthy.
-func TestRemovedServerSaysSo(t *testing.T) {
+func TestRemovedServerIsUnhealthy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := &streamtest.Cluster{T: t, Discover: true}
 		for self := range consensus.Node(4) {
@@ -350,9 +350,9 @@ func TestStreamInMemoryGetsReplicas(t *testing.T) {
 	})
 }
 
-// TestOneGroupBegins: a server that has agreed to start a group with others does not start one with a third server,
+// TestOnlyOneGroupBootstraps: a server that has agreed to start a group with others does not start one with a third server,
 // however long it hears nothing from them, even after a restart.
-func TestOneGroupBegins(t *testing.T) {
+func TestOnlyOneGroupBootstraps(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const invitation = 4
 		f := &streamtest.Cluster{T: t, Discover: true, Configured: 5}
@@ -391,7 +391,7 @@ func TestOneGroupBegins(t *testing.T) {
 }
 
 // TestClusterIsLost: the servers of the other clusters still have a majority and can create streams, even if the lost
-// cluster had most of the servers.
+// cluster had a majority of the servers.
 func TestClusterIsLost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := &streamtest.Cluster{T: t, Discover: true, Configured: 5, Clusters: map[consensus.Node]string{1: "east", 2: "east", 3: "east", 4: "north", 5: "west"}}

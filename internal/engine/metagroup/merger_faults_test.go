@@ -39,7 +39,7 @@ func meetUnderFaults(t *testing.T, r *rand.Rand) {
 	if r.IntN(2) == 0 {
 		groups = [][]consensus.Node{{1, 2, 3}, {4}, {5, 6, 7}}
 	}
-	f := apart(t, 0, groups...)
+	f := startIslands(t, 0, groups...)
 	f.Random = rand.New(rand.NewPCG(r.Uint64(), 1))
 	home := f.Island
 	var users []*user
@@ -76,12 +76,12 @@ func meetUnderFaults(t *testing.T, r *rand.Rand) {
 
 // TestLeadersDieWhileGroupsMeet interrupts the power of one group's leader at each step, for a while.
 func TestLeadersDieWhileGroupsMeet(t *testing.T) {
-	const question, invitation = 10, 4
+	const request, invitation = 10, 4
 	for step := 1; step <= 5; step += short.Stride() {
 		for victim := range 2 {
 			synctest.Test(t, func(t *testing.T) {
 				groups := [][]consensus.Node{{1, 2, 3}, {4, 5, 6}}
-				f := apart(t, 0, groups...)
+				f := startIslands(t, 0, groups...)
 				var leaders []consensus.Node
 				for i, group := range groups {
 					g := f.Subset(group...)
@@ -94,7 +94,7 @@ func TestLeadersDieWhileGroupsMeet(t *testing.T) {
 				steps, reached := 0, make(chan struct{})
 				f.Mu.Lock()
 				f.Drop = func(_ consensus.Node, frame []byte) bool {
-					if frame[0] == question && bytes.Contains(frame, []byte(`"bring"`)) || frame[0] == invitation {
+					if frame[0] == request && bytes.Contains(frame, []byte(`"bring"`)) || frame[0] == invitation {
 						if steps++; steps == step {
 							close(reached)
 						}

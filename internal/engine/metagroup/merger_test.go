@@ -12,9 +12,9 @@ import (
 	"dunlin/internal/testkit/streamtest"
 )
 
-// apart starts groups of servers that cannot reach each other. Each has its own streams. If older is not 0, the others
-// believe that this server has an earlier version.
-func apart(t *testing.T, older consensus.Node, groups ...[]consensus.Node) *streamtest.Cluster {
+// startIslands starts groups of servers that cannot reach each other. Each has its own streams. If older is not 0, the
+// others believe that this server has an earlier version.
+func startIslands(t *testing.T, older consensus.Node, groups ...[]consensus.Node) *streamtest.Cluster {
 	f := &streamtest.Cluster{T: t, Discover: true, Island: map[consensus.Node]int{}, Configured: 1, OldVersion: older}
 	for i, group := range groups {
 		for _, self := range group {
@@ -34,7 +34,7 @@ func apart(t *testing.T, older consensus.Node, groups ...[]consensus.Node) *stre
 // TestTwoServersMeet: each server has its own streams; after they connect, both have all of them.
 func TestTwoServersMeet(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := apart(t, 0, []consensus.Node{1}, []consensus.Node{2})
+		f := startIslands(t, 0, []consensus.Node{1}, []consensus.Node{2})
 		for self, name := range map[consensus.Node]string{1: "A", 2: "B"} {
 			g := f.Subset(self)
 			g.Until("$JS.API.STREAM.CREATE."+name, `{"name":"`+name+`","subjects":["`+strings.ToLower(name)+`"]}`, `"did_create":true`)
@@ -61,7 +61,7 @@ func TestTwoServersMeet(t *testing.T) {
 // other one becomes available when that is deleted. The replicas of both are kept.
 func TestTakenNames(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := apart(t, 0, []consensus.Node{1, 2, 3}, []consensus.Node{4, 5, 6})
+		f := startIslands(t, 0, []consensus.Node{1, 2, 3}, []consensus.Node{4, 5, 6})
 		for i, g := range []*streamtest.Cluster{f.Subset(1, 2, 3), f.Subset(4, 5, 6)} {
 			g.Until("$JS.API.STREAM.CREATE.S", fmt.Sprintf(`{"name":"S","subjects":["s%d"],"num_replicas":3}`, i), `"did_create":true`)
 			g.Until("$JS.API.STREAM.CREATE.ONE", fmt.Sprintf(`{"name":"ONE","subjects":["one%d"]}`, i), `"did_create":true`)
@@ -110,7 +110,7 @@ func TestTakenNames(t *testing.T) {
 // that was deleted in the meantime.
 func TestServerWasAway(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := apart(t, 0, []consensus.Node{1, 2, 3}, []consensus.Node{4, 5, 6})
+		f := startIslands(t, 0, []consensus.Node{1, 2, 3}, []consensus.Node{4, 5, 6})
 		away := map[consensus.Node]*disk.Mem{}
 		for _, group := range [][]consensus.Node{{1, 2, 3}, {4, 5, 6}} {
 			g, last := f.Subset(group...), group[2]
@@ -152,7 +152,7 @@ func TestGroupsWaitForAnUpgrade(t *testing.T) {
 				if f != nil {
 					f.KillAll()
 				}
-				f = apart(t, older, []consensus.Node{1, 2, 3}, []consensus.Node{4, 5, 6})
+				f = startIslands(t, older, []consensus.Node{1, 2, 3}, []consensus.Node{4, 5, 6})
 				leads = f.Subset(group...).MetaLeader().Servers[older] != nil
 			}
 			f.JoinIslands()

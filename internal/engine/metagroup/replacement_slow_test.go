@@ -17,7 +17,7 @@ func TestHealthOfDistantServers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := &streamtest.Cluster{T: t, Discover: true, Configured: 5}
 		t.Cleanup(f.KillAll)
-		for self := range consensus.Node(5) { // with five voters, a follower's question takes two round trips
+		for self := range consensus.Node(5) { // with five voters, a follower's request takes two round trips
 			f.Start(self+1, disk.NewMem())
 		}
 		time.Sleep(10 * time.Second)

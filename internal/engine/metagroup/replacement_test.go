@@ -53,8 +53,8 @@ func TestDisksAreReplacedInTurn(t *testing.T) {
 	}
 }
 
-// TestHealthBeforeTheRosterArrives: a server with an empty disk knows the meta leader long before it has the roster.
-func TestHealthBeforeTheRosterArrives(t *testing.T) {
+// TestHealthBeforeTheMetadataArrives: a server with an empty disk knows the meta leader long before it has the metadata.
+func TestHealthBeforeTheMetadataArrives(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := &streamtest.Cluster{T: t, Discover: true}
 		defer f.KillAll()
@@ -64,7 +64,7 @@ func TestHealthBeforeTheRosterArrives(t *testing.T) {
 		f.Until("$JS.API.STREAM.CREATE.S", `{"name":"S","subjects":["s"],"num_replicas":3}`, `"did_create":true`)
 		f.Kill(3)
 		f.Mu.Lock()
-		f.Drop = func(to consensus.Node, frame []byte) bool { // heartbeats are shorter than orders
+		f.Drop = func(to consensus.Node, frame []byte) bool { // heartbeats are shorter than commands
 			return to == 13 && frame[0] == consensus.FrameKind && len(frame) > 150
 		}
 		f.Mu.Unlock()
@@ -113,7 +113,7 @@ func TestHealthAfterARestartDuringAReplacement(t *testing.T) {
 			f.Start(self+1, disk.NewMem())
 		}
 		f.Until("$JS.API.STREAM.CREATE.S", `{"name":"S","num_replicas":3,"placement":{"tags":["ssd"]}}`, `"did_create":true`)
-		time.Sleep(2 * time.Second) // until all servers are in the roster
+		time.Sleep(2 * time.Second) // until all servers are in the metadata
 		f.Kill(3)
 		time.Sleep(5 * time.Second)
 		if answer := f.MetaLeader().SystemRequest("SERVER.REMOVE", `{"peer":"S3"}`); !strings.Contains(answer, `"success":true`) {

@@ -97,8 +97,8 @@ func TestRescue(t *testing.T) {
 	})
 }
 
-// TestRescueOfStreams: two of five servers are lost, which had most replicas of a stream. When they are removed, the
-// stream continues with the longest remaining log. Other streams are not affected.
+// TestRescueOfStreams: two of five servers are lost, which had a majority of a stream's replicas. When they are
+// removed, the stream continues with the longest remaining log. Other streams are not affected.
 func TestRescueOfStreams(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := &streamtest.Cluster{T: t, Discover: true, Configured: 7}
@@ -115,7 +115,7 @@ func TestRescueOfStreams(t *testing.T) {
 		for _, p := range c.Replicas {
 			on[consensus.Node(p.Name[1]-'0')] = true
 		}
-		var behind, ahead consensus.Node // that are left
+		var behind, ahead consensus.Node // the surviving replicas
 		for self := range on {
 			if behind == 0 {
 				behind = self
@@ -163,11 +163,11 @@ func TestRescueOfStreams(t *testing.T) {
 	})
 }
 
-// TestRescueOfTheLiving: an operator tells an isolated server that the others are lost, but they are still running.
+// TestRescueWhileOthersStillRun: an operator tells an isolated server that the others are lost, but they are still running.
 // When they are connected again, all servers form one cluster, and no stream is lost.
-func TestRescueOfTheLiving(t *testing.T) {
+func TestRescueWhileOthersStillRun(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := apart(t, 0, []consensus.Node{1, 2, 3})
+		f := startIslands(t, 0, []consensus.Node{1, 2, 3})
 		t.Cleanup(f.KillAll)
 		f.Create(`{"name":"S","subjects":["s"],"num_replicas":3}`)
 		publishSeq(f, 1)
@@ -196,13 +196,13 @@ func TestRescueOfTheLiving(t *testing.T) {
 	})
 }
 
-// nameless is a disk on which the server cannot store its identity.
-type nameless struct {
+// noIdentityDisk is a disk on which the server cannot store its identity.
+type noIdentityDisk struct {
 	disk.FS
 	on *atomic.Bool
 }
 
-func (d nameless) Rename(from, to string) error {
+func (d noIdentityDisk) Rename(from, to string) error {
 	if d.on.Load() && filepath.Base(to) == "identity" {
 		return errors.New("the disk fails")
 	}
@@ -213,7 +213,7 @@ func (d nameless) Rename(from, to string) error {
 func TestRescueIsCutShort(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var fails atomic.Bool
-		f := &streamtest.Cluster{T: t, Discover: true, WrapDisk: func(fs disk.FS) disk.FS { return nameless{fs, &fails} }}
+		f := &streamtest.Cluster{T: t, Discover: true, WrapDisk: func(fs disk.FS) disk.FS { return noIdentityDisk{fs, &fails} }}
 		t.Cleanup(f.KillAll)
 		for self := range consensus.Node(3) {
 			f.Start(self+1, disk.NewMem())

@@ -17,15 +17,15 @@ import (
 	"dunlin/internal/testkit/streamtest"
 )
 
-// heard contains the events that two accounts have received, each in its own order.
-type heard struct {
+// eventLog contains the events that two accounts have received, each in its own order.
+type eventLog struct {
 	t     *testing.T
 	came  chan *local.Msg
-	early []*local.Msg // that the test has not waited for yet
+	early []*local.Msg // events that the test has not waited for yet
 }
 
 // next waits for an event that both the stream's account and the system account receive.
-func (h *heard) next(subject string) (own, system string) {
+func (h *eventLog) next(subject string) (own, system string) {
 	h.t.Helper()
 	take := func(m *local.Msg) bool {
 		if m.Subject != "$JS.EVENT.ADVISORY."+subject {
@@ -76,7 +76,7 @@ func TestLeadersAreAnnounced(t *testing.T) {
 				}
 			}
 		}
-		next := (&heard{t: t, came: events}).next
+		next := (&eventLog{t: t, came: events}).next
 		for time.Sleep(10050 * time.Millisecond); len(events) > 0; { // past the first election, and between two ticks
 			<-events
 		}
@@ -88,7 +88,7 @@ func TestLeadersAreAnnounced(t *testing.T) {
 		}
 		var domain jsapi.DomainLeader
 		m := <-events
-		if m.Subject == jsapi.SubjectAPIAudit { // of the request to step down
+		if m.Subject == jsapi.SubjectAPIAudit { // the advisory of the request to step down
 			m = <-events
 		}
 		if json.Unmarshal(m.Payload, &domain) != nil || m.Subject != "$JS.EVENT.ADVISORY.DOMAIN.LEADER_ELECTED" || len(domain.Replicas) != 3 {

@@ -13,7 +13,7 @@ func TestNoAllocationPerDirectGet(t *testing.T) {
 	w := streamtest.Start(t, disk.NewMem())
 	defer w.Stop()
 	w.API("STREAM.CREATE.KV", bucket, nil)
-	a := newAsker(w, 1)
+	a := newGetClient(w, 1)
 	a.store(1)
 	get := func() {
 		a.ask()

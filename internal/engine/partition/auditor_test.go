@@ -16,8 +16,8 @@ type savedPart []byte
 
 func (p savedPart) Save(dst []byte, _ bool) []byte { return append(dst, p...) }
 
-// lose removes a message from the only stream of a server in such a way that the files remain valid.
-func lose(t *testing.T, fs disk.FS, seq uint64) {
+// loseMessage removes a message from the only stream of a server in such a way that the files remain valid.
+func loseMessage(t *testing.T, fs disk.FS, seq uint64) {
 	t.Helper()
 	dirs, err := fs.List("js/messages")
 	if err != nil || len(dirs) != 1 {
@@ -61,13 +61,13 @@ func TestReplicaThatDiffersIsReplaced(t *testing.T) {
 		time.Sleep(2 * time.Minute) // until there are checkpoints
 		wrong := 1 + leader%3
 		fs := f.Kill(wrong)
-		lose(t, fs, 3)
+		loseMessage(t, fs, 3)
 		f.Start(wrong, fs)
 		f.Expect("s", "meanwhile", `"seq":7`)
 		want := describeStream(f)
 		time.Sleep(time.Minute)
 		if f.Snapshots.Load() != 1 {
-			t.Errorf("%d copies", f.Snapshots.Load())
+			t.Errorf("%d snapshots", f.Snapshots.Load())
 		}
 		makeLeader(f, wrong)
 		if got := describeStream(f); got != want {

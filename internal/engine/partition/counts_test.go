@@ -12,35 +12,35 @@ import (
 	"dunlin/internal/testkit/streamtest"
 )
 
-// reader contains what a consumer should report about itself.
-type reader struct {
+// consumerModel contains what a consumer should report about itself.
+type consumerModel struct {
 	filter string
 	last   uint64            // delivered
 	open   map[uint64]string // reply subjects of delivered, unacknowledged messages that still exist
 }
 
-func (r *reader) wants(subject string) bool { return r.filter == "s.>" || r.filter == subject }
+func (r *consumerModel) wants(subject string) bool { return r.filter == "s.>" || r.filter == subject }
 
-// plain is a stream with its consumers, counted in the simplest way.
-type plain struct {
+// streamModel is a stream with its consumers, counted in the simplest way.
+type streamModel struct {
 	*streamtest.Server
 	random  *rand.Rand
 	stored  map[uint64]string // subjects, by sequence
 	last    uint64
-	readers map[string]*reader
+	readers map[string]*consumerModel
 	did     []string
 }
 
-// TestCountsOfConsumers compares the counts with those of plain after each of many purges, deletions, acknowledgements
-// and restarts.
+// TestCountsOfConsumers compares the counts with those of streamModel after each of many purges, deletions,
+// acknowledgements and restarts.
 func TestCountsOfConsumers(t *testing.T) {
 	for seed := range uint64(6) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
-			p := &plain{Server: streamtest.Start(t, disk.NewMem()), random: rand.New(rand.NewPCG(seed, 1)), stored: map[uint64]string{}, readers: map[string]*reader{}}
+			p := &streamModel{Server: streamtest.Start(t, disk.NewMem()), random: rand.New(rand.NewPCG(seed, 1)), stored: map[uint64]string{}, readers: map[string]*consumerModel{}}
 			p.API("STREAM.CREATE.S", `{"name":"S","subjects":["s.>"]}`, nil)
 			for name, filter := range map[string]string{"all": "s.>", "a": "s.a", "b": "s.b"} {
-				p.readers[name] = &reader{filter: filter, open: map[uint64]string{}}
+				p.readers[name] = &consumerModel{filter: filter, open: map[uint64]string{}}
 				p.API("CONSUMER.CREATE.S."+name, fmt.Sprintf(`{"stream_name":"S","config":{"durable_name":%q,"filter_subject":%q,"ack_policy":"explicit","ack_wait":3600000000000}}`, name, filter), nil)
 			}
 			for range 120 {
@@ -52,16 +52,16 @@ func TestCountsOfConsumers(t *testing.T) {
 	}
 }
 
-func (p *plain) log(text ...any) { p.did = append(p.did, fmt.Sprint(text...)) }
+func (p *streamModel) log(text ...any) { p.did = append(p.did, fmt.Sprint(text...)) }
 
-func (p *plain) drop(seq uint64) {
+func (p *streamModel) drop(seq uint64) {
 	delete(p.stored, seq)
 	for _, c := range p.readers {
 		delete(c.open, seq)
 	}
 }
 
-func (p *plain) step() {
+func (p *streamModel) step() {
 	name := []string{"all", "a", "b"}[p.random.IntN(3)]
 	c, subject := p.readers[name], "s."+string("abc"[p.random.IntN(3)])
 	switch step := p.random.IntN(20); {
@@ -94,7 +94,7 @@ func (p *plain) step() {
 }
 
 // next pulls a message, which must be the first one after the last.
-func (p *plain) next(name string, c *reader) {
+func (p *streamModel) next(name string, c *consumerModel) {
 	reply, text, _ := strings.Cut(<-p.Ask("$JS.API.CONSUMER.MSG.NEXT.S."+name, `{"no_wait":true}`), "\n")
 	want := uint64(0)
 	for seq := c.last + 1; seq <= p.last && want == 0; seq++ {
@@ -112,7 +112,7 @@ func (p *plain) next(name string, c *reader) {
 	}
 }
 
-func (p *plain) purge(subject string) {
+func (p *streamModel) purge(subject string) {
 	keep, before := p.random.IntN(4), uint64(0)
 	if p.random.IntN(2) == 0 {
 		keep, before = 0, p.random.Uint64N(p.last+2)
@@ -131,7 +131,7 @@ func (p *plain) purge(subject string) {
 	}
 }
 
-func (p *plain) check() {
+func (p *streamModel) check() {
 	for name, c := range p.readers {
 		var info jsapi.ConsumerResponse
 		p.API("CONSUMER.INFO.S."+name, "", &info)

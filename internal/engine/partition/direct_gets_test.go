@@ -12,9 +12,9 @@ import (
 	"dunlin/internal/testkit/streamtest"
 )
 
-// TestDirectGetsAreNotOld: whichever server responds while the leader changes, it has everything that was acknowledged
+// TestDirectGetsAreNotStale: whichever server responds while the leader changes, it has everything that was acknowledged
 // before.
-func TestDirectGetsAreNotOld(t *testing.T) {
+func TestDirectGetsAreNotStale(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := streamtest.NewCluster(t)
 		t.Cleanup(f.KillAll)
@@ -83,9 +83,9 @@ func TestDirectGetsWithoutLeader(t *testing.T) {
 	})
 }
 
-// TestReplicaBehindPassesDirectGetsOn: such a replica passes gets on to a server that is up to date. It still receives
+// TestLaggingReplicaForwardsDirectGets: such a replica passes gets on to a server that is up to date. It still receives
 // them for a moment after it was the leader.
-func TestReplicaBehindPassesDirectGetsOn(t *testing.T) {
+func TestLaggingReplicaForwardsDirectGets(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := streamtest.NewCluster(t)
 		t.Cleanup(f.KillAll)

@@ -40,7 +40,7 @@ func TestErasedBeforeTheAnswer(t *testing.T) {
 			}
 			for seq := 300; seq > 0; seq -= 20 {
 				w.API("STREAM.MSG.DELETE.S", fmt.Sprintf(`{"seq":%d}`, seq), nil)
-				if file := holds(t, fs, "js", bodies[seq][:50]); file != "" {
+				if file := findFile(t, fs, "js", bodies[seq][:50]); file != "" {
 					t.Fatalf("message %d is still in %s", seq, file)
 				}
 				bodies[seq] = nil
@@ -61,8 +61,8 @@ func TestErasedBeforeTheAnswer(t *testing.T) {
 	}
 }
 
-// holds returns a file below a folder that contains what.
-func holds(t *testing.T, fs disk.FS, dir string, what []byte) string {
+// findFile returns a file below a directory that contains what.
+func findFile(t *testing.T, fs disk.FS, dir string, what []byte) string {
 	t.Helper()
 	list, err := fs.List(dir)
 	if err != nil {
@@ -71,7 +71,7 @@ func holds(t *testing.T, fs disk.FS, dir string, what []byte) string {
 	for _, e := range list {
 		path := filepath.Join(dir, e.Name)
 		if e.Dir {
-			if found := holds(t, fs, path, what); found != "" {
+			if found := findFile(t, fs, path, what); found != "" {
 				return found
 			}
 			continue
@@ -118,7 +118,7 @@ func TestASecureDeleteIsCutShort(t *testing.T) {
 			w = streamtest.Start(t, fs)
 			if answer := w.Call("$JS.API.STREAM.MSG.GET.S", `{"seq":2}`); strings.Contains(answer, `"err_code":10037`) {
 				testkit.Eventually(t, fmt.Sprintf("nothing of the message, whose delete was cut short at change %d", at), func() bool {
-					return holds(t, fs, "js", []byte(secret)) == ""
+					return findFile(t, fs, "js", []byte(secret)) == ""
 				})
 			} else if !strings.Contains(answer, `"message"`) || whole {
 				t.Fatal(answer)

@@ -106,9 +106,9 @@ func TestManyStreamsWithFewFiles(t *testing.T) {
 	}
 }
 
-// TestPutDownWhileRewritten: the checkpoint that closes a stream at the start also compresses a segment. The new
+// TestReleaseFilesWhileCompressing: the checkpoint that closes a stream at the start also compresses a segment. The new
 // segment replaces the old one exactly once.
-func TestPutDownWhileRewritten(t *testing.T) {
+func TestReleaseFilesWhileCompressing(t *testing.T) {
 	const streams, msgs = 4, 10
 	mem := crashed(t, streams, msgs, "s2")
 	w := streamtest.Start(t, mem, func(o *jetstream.Options) { o.Files = 1 })
@@ -120,9 +120,9 @@ func TestPutDownWhileRewritten(t *testing.T) {
 	}
 }
 
-// TestPutDownOnAFullDisk: the checkpoint that closes a stream at the start cannot be written. The stream continues, and
+// TestReleaseFilesOnAFullDisk: the checkpoint that closes a stream at the start cannot be written. The stream continues, and
 // tries again.
-func TestPutDownOnAFullDisk(t *testing.T) {
+func TestReleaseFilesOnAFullDisk(t *testing.T) {
 	const streams, msgs = 4, 10
 	mem := crashed(t, streams, msgs, "none")
 	var full atomic.Bool

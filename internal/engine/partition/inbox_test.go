@@ -10,7 +10,7 @@ import (
 )
 
 // While a stream copies a lot of data from another one, clients can still use its consumers.
-func TestCopiesLeaveRoomForAcknowledgements(t *testing.T) {
+func TestSourcesLeaveRoomForAcknowledgements(t *testing.T) {
 	p := new(Partition).connectParts()
 	p.inbox.setKnown(&Consumer{Consumer: &replica.Consumer{Name: "c"}, p: p}, true)
 	var b sublist.Batch

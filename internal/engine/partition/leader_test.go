@@ -93,9 +93,9 @@ func TestStreamFailsWhileItStops(t *testing.T) {
 	w.expect(stopped, "stopped")
 }
 
-// TestStreamIsDeletedWhileAConsumerIsMade: all clients that want to create the consumer get a response, including those
+// TestStreamIsDeletedWhileAConsumerIsCreated: all clients that want to create the consumer get a response, including those
 // that wait for the first one.
-func TestStreamIsDeletedWhileAConsumerIsMade(t *testing.T) {
+func TestStreamIsDeletedWhileAConsumerIsCreated(t *testing.T) {
 	w := newTester(t, disk.NewMem())
 	w.expect(w.Ask("$JS.API.STREAM.CREATE.S", `{"name":"S","storage":"memory"}`), `"did_create":true`)
 	p, begun, busy := w.stream("S"), make(chan struct{}), make(chan struct{})
@@ -165,9 +165,9 @@ func TestStreamFailsAtItsCheckpoint(t *testing.T) {
 	w.expect(waits, "409 Leadership Change")
 }
 
-// TestPutAwayStreamThatFails: if a stream cannot be closed properly, it must still leave the journal. Otherwise nothing
+// TestCloseStreamThatFails: if a stream cannot be closed properly, it must still leave the journal. Otherwise nothing
 // can open it when its account has streams again.
-func TestPutAwayStreamThatFails(t *testing.T) {
+func TestCloseStreamThatFails(t *testing.T) {
 	w := newTester(t, disk.NewMem())
 	w.expect(w.Ask("$JS.API.STREAM.CREATE.S", `{"name":"S"}`), `"did_create":true`)
 	update := *w.stream("S").Assignment()

@@ -12,8 +12,8 @@ import (
 	"dunlin/internal/testkit/streamtest"
 )
 
-// needs is a stream that keeps each message for the consumers that need it.
-type needs struct {
+// interestModel is a stream that keeps each message for the consumers that need it.
+type interestModel struct {
 	*streamtest.Server
 	random  *rand.Rand
 	last    uint64
@@ -23,13 +23,13 @@ type needs struct {
 	did     []string
 }
 
-// TestMessagesStayForWhoNeedsThem: whatever happens in between, a message exists exactly until every consumer that
+// TestInterestRetention: whatever happens in between, a message exists exactly until every consumer that
 // needs it has acknowledged it.
-func TestMessagesStayForWhoNeedsThem(t *testing.T) {
+func TestInterestRetention(t *testing.T) {
 	for seed := range short.Count(uint64(6)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
-			n := &needs{Server: streamtest.Start(t, disk.NewMem()), random: rand.New(rand.NewPCG(seed, 2)), stored: map[uint64]map[string]bool{}, subject: map[uint64]string{}, readers: map[string]string{}}
+			n := &interestModel{Server: streamtest.Start(t, disk.NewMem()), random: rand.New(rand.NewPCG(seed, 2)), stored: map[uint64]map[string]bool{}, subject: map[uint64]string{}, readers: map[string]string{}}
 			n.API("STREAM.CREATE.S", `{"name":"S","subjects":["s.>"],"retention":"interest"}`, nil)
 			for range 150 {
 				n.step()
@@ -40,14 +40,14 @@ func TestMessagesStayForWhoNeedsThem(t *testing.T) {
 	}
 }
 
-func (n *needs) log(text ...any) { n.did = append(n.did, fmt.Sprint(text...)) }
+func (n *interestModel) log(text ...any) { n.did = append(n.did, fmt.Sprint(text...)) }
 
-func (n *needs) wants(name, subject string) bool {
+func (n *interestModel) wants(name, subject string) bool {
 	filter := n.readers[name]
 	return filter == "s.>" || filter == subject
 }
 
-func (n *needs) settle(name string, seq uint64) {
+func (n *interestModel) settle(name string, seq uint64) {
 	if who := n.stored[seq]; who != nil {
 		if delete(who, name); len(who) == 0 {
 			delete(n.stored, seq)
@@ -55,7 +55,7 @@ func (n *needs) settle(name string, seq uint64) {
 	}
 }
 
-func (n *needs) step() {
+func (n *interestModel) step() {
 	name := fmt.Sprint("c", n.random.IntN(4))
 	_, there := n.readers[name]
 	switch step := n.random.IntN(24); {
@@ -117,7 +117,7 @@ func (n *needs) step() {
 	}
 }
 
-func (n *needs) check() {
+func (n *interestModel) check() {
 	var info jsapi.StreamInfoResponse
 	n.API("STREAM.INFO.S", `{"deleted_details":true}`, &info)
 	if int(info.State.Msgs) != len(n.stored) || info.State.LastSeq != n.last {

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-func TestCopiesYieldToPublishers(t *testing.T) {
+func TestSnapshotsYieldToPublishers(t *testing.T) {
 	for _, c := range []struct {
 		name         string
 		took, sync   time.Duration // for a piece, and for a sync

@@ -19,8 +19,8 @@ import (
 	"dunlin/internal/testkit/streamtest"
 )
 
-// asker is a connection that publishes, and requests the last message of its subject.
-type asker struct {
+// getClient is a connection that publishes, and requests the last message of its subject.
+type getClient struct {
 	pub          *broker.Publisher
 	put, get     wire.Msg
 	tail, answer []byte
@@ -28,8 +28,8 @@ type asker struct {
 	answers      atomic.Int64
 }
 
-func newAsker(w *streamtest.Server, i int) *asker {
-	a := &asker{pub: broker.New(w.Account, uint64(i))}
+func newGetClient(w *streamtest.Server, i int) *getClient {
+	a := &getClient{pub: broker.New(w.Account, uint64(i))}
 	a.pub.MayControl = true
 	a.pub.Origin = a
 	inbox := fmt.Sprint("_INBOX.asker.", i)
@@ -40,20 +40,20 @@ func newAsker(w *streamtest.Server, i int) *asker {
 }
 
 // Deliver receives a response.
-func (a *asker) Deliver(run []wire.Msg, _ *sublist.Sub, _ *sublist.Batch) int {
+func (a *getClient) Deliver(run []wire.Msg, _ *sublist.Sub, _ *sublist.Batch) int {
 	a.answer = append(a.answer[:0], run[len(run)-1].Body...)
 	a.answers.Add(1)
 	return len(run)
 }
 
-func (a *asker) store(value int) {
+func (a *getClient) store(value int) {
 	m := wire.Msg{}
 	a.tail = m.Compose(a.tail, a.put.Subject, nil, nil, strconv.AppendInt(nil, int64(value), 10))
 	a.pub.Publish(&m, a.pub.Lookup(m.Subject), false)
 	a.pub.FlushAll()
 }
 
-func (a *asker) ask() {
+func (a *getClient) ask() {
 	a.asked++
 	a.pub.Publish(&a.get, a.pub.Lookup(a.get.Subject), false)
 }
@@ -70,7 +70,7 @@ func TestDirectGetsSeeWhatTheirClientHasWritten(t *testing.T) {
 	var seen, clients sync.WaitGroup
 	var over atomic.Bool
 	for i := range 4 {
-		a := newAsker(w, i)
+		a := newGetClient(w, i)
 		seen.Add(1)
 		clients.Go(func() {
 			for value := 0; !over.Load(); value++ {

@@ -15,12 +15,12 @@ func limited(subject string, msgs int) string {
 	return fmt.Sprintf(`{"name":"S","subjects":[%q],"num_replicas":3,"max_msgs":%d}`, subject, msgs)
 }
 
-// TestLeaderWithOldSettings: server 3 misses an update in the roster, and then leads the stream. The limits and subjects
-// of the update stay in force, however the server has learned the stream's state.
+// TestLeaderWithOldSettings: server 3 misses an update in the metadata, and then leads the stream. The limits and
+// subjects of the update stay in force, however the server has learned the stream's state.
 func TestLeaderWithOldSettings(t *testing.T) {
 	restart := func(f *streamtest.Cluster) { f.Start(3, f.Kill(3)) }
 	for name, c := range map[string]struct {
-		away bool // the server needs a copy of the state
+		away bool // the server needs a snapshot
 		then func(f *streamtest.Cluster)
 	}{
 		"from the log":    {then: func(*streamtest.Cluster) {}},
@@ -29,7 +29,7 @@ func TestLeaderWithOldSettings(t *testing.T) {
 			time.Sleep(2 * time.Minute)
 			restart(f)
 		}},
-		"from a copy": {away: true, then: func(*streamtest.Cluster) {}},
+		"from a snapshot": {away: true, then: func(*streamtest.Cluster) {}},
 		"from a leader of an earlier version": {then: func(f *streamtest.Cluster) {
 			makeLeader(f, 1)
 			if err := f.All()[1].Engine.Partition("A", "S").DropRevision(); err != nil {
@@ -62,7 +62,7 @@ func TestLeaderWithOldSettings(t *testing.T) {
 				c.then(f)
 				time.Sleep(5 * time.Second)
 				if c.away && f.Snapshots.Load() == 0 {
-					t.Fatal("the server has needed no copy")
+					t.Fatal("the server has needed no snapshot")
 				}
 				makeLeader(f, 3)
 				f.Expect("$JS.API.STREAM.INFO.S", "", fmt.Sprintf(`"messages":%d,`, msgs))

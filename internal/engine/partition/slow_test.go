@@ -49,7 +49,7 @@ func TestWhatWaitsForASlowDisk(t *testing.T) {
 	const many = 30_000
 	for name, c := range map[string]struct {
 		subject, reply, body string
-		atOnce, most         int // number of responses while the disk is busy, and in total
+		atOnce, limit        int // number of responses while the disk is busy, and in total
 	}{
 		"requests":     {"$JS.API.STREAM.PURGE.S", "_INBOX.a", "", many - 10_000, many},
 		"fast batches": {"s", "_INBOX.a.$FI", "x", many - 10_000, many}, // refused at once
@@ -92,8 +92,8 @@ func TestWhatWaitsForASlowDisk(t *testing.T) {
 			open()
 			testkit.Eventually(t, "the API", func() bool { return strings.Contains(w.Call("$JS.API.STREAM.INFO.S", ""), `"config"`) })
 			w.API("CONSUMER.CREATE.S.d", `{"stream_name":"S","config":{"durable_name":"d","ack_policy":"explicit"}}`, nil)
-			if n := int(answers.Load()); n == 0 || n > c.most {
-				t.Errorf("%d answers, want at most %d", n, c.most)
+			if n := int(answers.Load()); n == 0 || n > c.limit {
+				t.Errorf("%d answers, want at most %d", n, c.limit)
 			}
 		})
 	}

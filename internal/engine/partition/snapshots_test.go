@@ -17,8 +17,8 @@ import (
 	"dunlin/internal/testkit/streamtest"
 )
 
-// TestCopiesUnderFaults: journals are so small that servers constantly need copies.
-func TestCopiesUnderFaults(t *testing.T) {
+// TestSnapshotsUnderFaults: journals are so small that servers constantly need snapshots.
+func TestSnapshotsUnderFaults(t *testing.T) {
 	for seed := range short.Count(2) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -28,9 +28,8 @@ func TestCopiesUnderFaults(t *testing.T) {
 	}
 }
 
-// TestFollowerWasAwayForLong: the others' journals no longer contain what a follower lacks. It gets a copy of the
-// stream while messages are published, over a connection that loses frames. After that, it has the same data as the
-// others.
+// TestFollowerWasAwayForLong: the others' journals no longer contain what a follower lacks. It gets a snapshot while
+// messages are published, over a connection that loses frames. After that, it has the same data as the others.
 func TestFollowerWasAwayForLong(t *testing.T) {
 	for _, loss := range []int{0, 20} {
 		synctest.Test(t, func(t *testing.T) {
@@ -77,14 +76,14 @@ func TestFollowerWasAwayForLong(t *testing.T) {
 			}
 			publish(1)
 			if f.KillAll(); f.IncrementalSnapshots.Load() == 0 {
-				t.Errorf("%d copies, and none of only what was missing", f.Snapshots.Load())
+				t.Errorf("%d snapshots, and none of only what was missing", f.Snapshots.Load())
 			}
 		})
 	}
 }
 
-// TestLeaderDiesDuringACopy: the next leader starts a new copy, even while the third server is away.
-func TestLeaderDiesDuringACopy(t *testing.T) {
+// TestLeaderDiesDuringASnapshot: the next leader starts a new snapshot, even while the third server is away.
+func TestLeaderDiesDuringASnapshot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := streamtest.NewCluster(t, streamtest.WithSmallJournal)
 		f.Expect("$JS.API.STREAM.CREATE.S", `{"name":"S","subjects":["s"],"num_replicas":3}`, `"did_create":true`)
@@ -104,14 +103,14 @@ func TestLeaderDiesDuringACopy(t *testing.T) {
 		f.Start(away, fs)
 		time.Sleep(2 * time.Second)
 		if f.Snapshots.Load() > 0 {
-			t.Fatal("the copy was too fast")
+			t.Fatal("the snapshot was too fast")
 		}
 		fs = f.Kill(leader)
 		time.Sleep(time.Minute)
 		f.Heal()
 		time.Sleep(time.Minute) // an election may have taken long
 		if f.Snapshots.Load() == 0 {
-			t.Error("there is no other copy")
+			t.Error("there is no other snapshot")
 		}
 		makeLeader(f, away)
 		if got := describeStream(f); got != want {
@@ -122,9 +121,9 @@ func TestLeaderDiesDuringACopy(t *testing.T) {
 	})
 }
 
-// TestNewReplicaGetsACopy moves a replica to a server that never had the stream. No journal contains the start of the
+// TestNewReplicaGetsASnapshot moves a replica to a server that never had the stream. No journal contains the start of the
 // stream.
-func TestNewReplicaGetsACopy(t *testing.T) {
+func TestNewReplicaGetsASnapshot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := streamtest.NewCluster(t, streamtest.WithSmallJournal)
 		f.Expect("$JS.API.STREAM.CREATE.S", `{"name":"S","subjects":["s"],"num_replicas":2}`, `"did_create":true`)
@@ -191,10 +190,10 @@ func TestFollowerGetsOnlyWhatItLacks(t *testing.T) {
 		publish(300)
 		f.Request("$JS.API.CONSUMER.MSG.NEXT.S.c", "")
 		time.Sleep(2 * time.Minute)
-		want, sent, copies, completed := describeStream(f), 0, f.Snapshots.Load(), f.IncrementalSnapshots.Load() // slow followers may have received some already
+		want, sent, snapshots, incremental := describeStream(f), 0, f.Snapshots.Load(), f.IncrementalSnapshots.Load() // slow followers may have received some already
 		f.Mu.Lock()
 		f.Drop = func(to consensus.Node, frame []byte) bool {
-			if to == away && frame[0] == 5 { // part of a copy
+			if to == away && frame[0] == 5 { // part of a snapshot
 				sent += len(frame)
 			}
 			return false
@@ -203,9 +202,9 @@ func TestFollowerGetsOnlyWhatItLacks(t *testing.T) {
 		f.Start(away, fs)
 		time.Sleep(time.Minute)
 		f.Mu.Lock()
-		// It may also get messages again that it stored without hearing of their commit. A copy of the whole stream is larger.
-		if most := 400 * len(body); f.IncrementalSnapshots.Load() != completed+1 || f.Snapshots.Load() != copies+1 || sent > most {
-			t.Errorf("%d copies with %d bytes, %d of them of what was missing; at most %d bytes were", f.Snapshots.Load()-copies, sent, f.IncrementalSnapshots.Load()-completed, most)
+		// It may also get messages again that it stored without learning of their commit. A full snapshot is larger.
+		if limit := 400 * len(body); f.IncrementalSnapshots.Load() != incremental+1 || f.Snapshots.Load() != snapshots+1 || sent > limit {
+			t.Errorf("%d snapshots with %d bytes, %d of them of what was missing; at most %d bytes were", f.Snapshots.Load()-snapshots, sent, f.IncrementalSnapshots.Load()-incremental, limit)
 		}
 		f.Drop = nil
 		f.Mu.Unlock()
@@ -213,10 +212,10 @@ func TestFollowerGetsOnlyWhatItLacks(t *testing.T) {
 		if got := describeStream(f); got != want {
 			t.Errorf("server %d has\n%.2000s\nwant\n%.2000s", away, got, want)
 		}
-		copies = f.Snapshots.Load()
+		snapshots = f.Snapshots.Load()
 		publish(10)
 		time.Sleep(time.Minute) // in the meantime, the replicas are compared
-		if f.Snapshots.Load() != copies {
+		if f.Snapshots.Load() != snapshots {
 			t.Error("the replica differs from the others")
 		}
 		if fs = f.Kill(away).Restart(1); !streamtest.MessagesContain(t, fs, "message 12.") || streamtest.MessagesContain(t, fs, "message 10.") {
@@ -226,9 +225,9 @@ func TestFollowerGetsOnlyWhatItLacks(t *testing.T) {
 	})
 }
 
-// TestPowerFailsDuringACopy interrupts the follower's power at every change to its disk, until it has the copy. After
-// that, it gets another copy, or has all of the first.
-func TestPowerFailsDuringACopy(t *testing.T) {
+// TestPowerFailsDuringASnapshot interrupts the follower's power at every change to its disk, until it has the snapshot.
+// After that, it gets another snapshot, or has all of the first.
+func TestPowerFailsDuringASnapshot(t *testing.T) {
 	t.Run("of everything", func(t *testing.T) { powerFails(t, `"max_msgs":5`, false) })
 	t.Run("of what is missing", func(t *testing.T) { powerFails(t, `"max_msgs_per_subject":5`, true) })
 }
@@ -272,7 +271,7 @@ func powerFails(t *testing.T, limit string, completes bool) {
 			f.KillAll()
 		}
 		if f.Snapshots.Load() == 0 || completes != (f.IncrementalSnapshots.Load() > 0) {
-			t.Errorf("%d copies, %d of them of what was missing", f.Snapshots.Load(), f.IncrementalSnapshots.Load())
+			t.Errorf("%d snapshots, %d of them of what was missing", f.Snapshots.Load(), f.IncrementalSnapshots.Load())
 		}
 	})
 }

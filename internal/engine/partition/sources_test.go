@@ -14,7 +14,7 @@ import (
 	"dunlin/internal/testkit/streamtest"
 )
 
-func TestCopies(t *testing.T) {
+func TestMirrorsAndSources(t *testing.T) {
 	w := streamtest.Start(t, disk.NewMem())
 	defer w.Stop()
 	w.API("STREAM.CREATE.M", `{"name":"M","mirror":{"name":"O"}}`, nil) // before O exists
@@ -44,8 +44,8 @@ func text(v any) string {
 	return string(b)
 }
 
-// TestMirrorOfElsewhere: a mirror responds to direct gets for a stream that is not on this server.
-func TestMirrorOfElsewhere(t *testing.T) {
+// TestMirrorOfRemoteStream: a mirror responds to direct gets for a stream that is not on this server.
+func TestMirrorOfRemoteStream(t *testing.T) {
 	w := streamtest.Start(t, disk.NewMem())
 	defer w.Stop()
 	w.API("STREAM.CREATE.M", `{"name":"M","mirror":{"name":"O","external":{"api":"$JS.far.API"}},"mirror_direct":true}`, nil)
@@ -73,8 +73,8 @@ func TestRecreatedSource(t *testing.T) {
 	wantMessages(w, "S", "1 o a Nats-Stream-Source: O 1 > > o", "2 o b Nats-Stream-Source: O 2 > > o", "3 o c Nats-Stream-Source: O 1 > > o")
 }
 
-// TestFullCopy: a stream that was full copies the rest once there is space.
-func TestFullCopy(t *testing.T) {
+// TestSourcingIntoAFullStream: a stream that was full copies the rest once there is space.
+func TestSourcingIntoAFullStream(t *testing.T) {
 	w := streamtest.Start(t, disk.NewMem())
 	defer w.Stop()
 	w.API("STREAM.CREATE.O", `{"name":"O","subjects":["o"],"retention":"workqueue"}`, nil)
@@ -122,9 +122,9 @@ func TestFinishedJobsDoNotComeAgain(t *testing.T) {
 	}
 }
 
-// TestCopiesOfWorkQueue: mirrors and sources do not take any work away, whether they or the workers come first.
+// TestSourcesOfWorkQueue: mirrors and sources do not take any work away, whether they or the workers come first.
 // Completed work stays until it is copied, or nobody copies it any more.
-func TestCopiesOfWorkQueue(t *testing.T) {
+func TestSourcesOfWorkQueue(t *testing.T) {
 	w := streamtest.Start(t, disk.NewMem())
 	defer w.Stop()
 	w.API("STREAM.CREATE.Q", `{"name":"Q","subjects":["q.*"],"retention":"workqueue"}`, nil)

@@ -47,9 +47,9 @@ func TestAConsumerThatEndedWithTheServerStaysAway(t *testing.T) {
 	}
 }
 
-// TestWatchersHearOfANewLeader: a consumer without a name ends when its stream gets a new leader. Its client is told at
+// TestWatchersAreNotifiedOfANewLeader: a consumer without a name ends when its stream gets a new leader. Its client is told at
 // once, and creates another one.
-func TestWatchersHearOfANewLeader(t *testing.T) {
+func TestWatchersAreNotifiedOfANewLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := streamtest.NewCluster(t)
 		f.Create(`{"name":"S","subjects":["s"],"num_replicas":3}`)

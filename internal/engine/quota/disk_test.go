@@ -20,8 +20,8 @@ import (
 	"dunlin/internal/testkit/streamtest"
 )
 
-// usual sets the sizes that a real server uses.
-func usual(o *jetstream.Options) { o.Journal, o.SegmentBytes = journal.Options{}, 0 }
+// realSizes sets the sizes that a real server uses.
+func realSizes(o *jetstream.Options) { o.Journal, o.SegmentBytes = journal.Options{}, 0 }
 
 func jsz(w *streamtest.Server) (j sysapi.Jsz) {
 	w.Engine.Jsz(&sysapi.JszQuery{}, &j)
@@ -35,7 +35,7 @@ func TestASmallVolume(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			fs := disk.NewMem()
 			fs.SetSpace(volume)
-			w := streamtest.Start(t, fs, usual)
+			w := streamtest.Start(t, fs, realSizes)
 			defer w.Stop()
 			w.API("STREAM.CREATE.R", `{"name":"R","subjects":["r"],"max_bytes":1000000}`, nil)
 			w.API("STREAM.CREATE.S", `{"name":"S","subjects":["s"]}`, nil)
@@ -77,9 +77,9 @@ func leaveFree(t *testing.T, fs *disk.Mem, bytes int64) {
 	}
 }
 
-// TestCopiesOnAFullDisk: a stream in files copies one in memory. It stops before the disk is completely full, and
+// TestSourceOnAFullDisk: a stream in files sources one in memory. It stops before the disk is completely full, and
 // continues once there is space.
-func TestCopiesOnAFullDisk(t *testing.T) {
+func TestSourceOnAFullDisk(t *testing.T) {
 	fs := disk.NewMem()
 	fs.SetSpace(64 << 20)
 	w := streamtest.Start(t, fs)
@@ -144,8 +144,8 @@ func TestRefusingIsReported(t *testing.T) {
 	w.Stop()
 }
 
-// TestAFileSystemWithoutFolderSyncs: streams work, and the log describes the consequences.
-func TestAFileSystemWithoutFolderSyncs(t *testing.T) {
+// TestAFileSystemWithoutDirectorySyncs: streams work, and the log describes the consequences.
+func TestAFileSystemWithoutDirectorySyncs(t *testing.T) {
 	fs, log := disk.NewMem(), &testkit.Log{}
 	fs.Script(func(op disk.Op, _ string) error {
 		switch op {
@@ -167,8 +167,8 @@ func TestAFileSystemWithoutFolderSyncs(t *testing.T) {
 	}
 }
 
-// TestAFolderThatVanishes: open files would accept messages that no later start could find.
-func TestAFolderThatVanishes(t *testing.T) {
+// TestADirectoryThatVanishes: open files would accept messages that no later start could find.
+func TestADirectoryThatVanishes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fs, log := disk.NewMem(), &testkit.Log{}
 		w := streamtest.Start(t, fs, streamtest.LogTo(log))
@@ -181,7 +181,7 @@ func TestAFolderThatVanishes(t *testing.T) {
 		})
 		time.Sleep(2 * time.Second)
 		if answer := w.Call("s", "x"); !strings.Contains(answer, "insufficient storage") {
-			t.Errorf("a message for a folder that is gone: %s", answer)
+			t.Errorf("a message for a directory that is gone: %s", answer)
 		}
 		if fault := w.Engine.Health("", "", ""); fault == nil || !strings.Contains(fault.Error, "gone") {
 			t.Errorf("health is %+v", fault)
@@ -198,8 +198,8 @@ func TestAFolderThatVanishes(t *testing.T) {
 	})
 }
 
-// TestAFolderOfAnotherUser: the error explains how to give the server access to the folder.
-func TestAFolderOfAnotherUser(t *testing.T) {
+// TestADirectoryOfAnotherUser: the error explains how to give the server access to the directory.
+func TestADirectoryOfAnotherUser(t *testing.T) {
 	for _, op := range []disk.Op{disk.OpCreate, disk.OpLock} {
 		files := disk.NewMem()
 		files.Script(func(o disk.Op, _ string) error {

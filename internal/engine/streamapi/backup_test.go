@@ -67,8 +67,8 @@ func TestBackupAndRestore(t *testing.T) {
 	}
 }
 
-// TestBackupBreaksOff: if a client stops confirming chunks, or is not subscribed, its backup ends.
-func TestBackupBreaksOff(t *testing.T) {
+// TestBackupIsAborted: if a client stops confirming chunks, or is not subscribed, its backup ends.
+func TestBackupIsAborted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := streamtest.Start(t, disk.NewMem())
 		defer w.Stop()

@@ -59,7 +59,7 @@ func TestStepDown(t *testing.T) {
 		for range 3 {
 			c := f.ClusterInfo("S")
 			f.ExpectError("STREAM.LEADER.STEPDOWN.S", `{"placement":{"preferred":"`+c.Leader+`"}}`, `"err_code":10005,"description":"preferred server \"`+c.Leader+`\" is already leader"`)
-			time.Sleep(time.Second) // until the other servers have read that too
+			time.Sleep(time.Second) // until the other servers have applied that, too
 			next := c.Replicas[1].Name
 			f.ExpectError("STREAM.LEADER.STEPDOWN.S", `{"placement":{"preferred":"`+next+`"}}`, `"type":"io.nats.jetstream.api.v1.stream_leader_stepdown_response","success":true`)
 			time.Sleep(time.Second)

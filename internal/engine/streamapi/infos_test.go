@@ -12,8 +12,8 @@ import (
 	"dunlin/internal/testkit/streamtest"
 )
 
-// TestListOfOthersStreams: one server responds for all streams, and gets the details from their leaders.
-func TestListOfOthersStreams(t *testing.T) {
+// TestListOfRemoteStreams: one server responds for all streams, and gets the details from their leaders.
+func TestListOfRemoteStreams(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := streamtest.NewCluster(t)
 		n := spreadStreams(f)

@@ -9,8 +9,8 @@ import (
 	"dunlin/internal/proto/jsapi"
 )
 
-// TestRepeatedCalls: a new leader makes a call only once if it arrives from the client (c) and again from other servers
-// (s). It makes all calls of a client that uses the same reply subject for several.
+// TestRepeatedCalls: a new leader executes a call only once if it arrives from the client (c) and again from other
+// servers (s). It executes all calls of a client that uses the same reply subject for several.
 func TestRepeatedCalls(t *testing.T) {
 	for _, tt := range []struct {
 		call        jsapi.Call

@@ -95,8 +95,8 @@ func TestRestoreInCluster(t *testing.T) {
 	})
 }
 
-// TestRestoreOfNoUse: a damaged, truncated or oversized backup leaves nothing behind, and the error gives the reason.
-func TestRestoreOfNoUse(t *testing.T) {
+// TestRestoreOfInvalidBackup: a damaged, truncated or oversized backup leaves nothing behind, and the error gives the reason.
+func TestRestoreOfInvalidBackup(t *testing.T) {
 	whole := recorded(t, "current.s2")
 	bad := []byte(whole)
 	bad[len(bad)/2] ^= 1
@@ -130,8 +130,8 @@ func TestRestoreOfNoUse(t *testing.T) {
 	}
 }
 
-// TestRestoreBreaksOff: the client, the machine or the disk fails during a restore. Nobody ever sees the stream.
-func TestRestoreBreaksOff(t *testing.T) {
+// TestRestoreIsInterrupted: the client, the machine or the disk fails during a restore. Nobody ever sees the stream.
+func TestRestoreIsInterrupted(t *testing.T) {
 	for _, fault := range []string{"the client", "the machine", "the disk"} {
 		t.Run(fault, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -14,7 +14,7 @@ import (
 	"dunlin/internal/testkit/streamtest"
 )
 
-func TestOperatorHearsOfAFullDisk(t *testing.T) {
+func TestFullDiskAdvisory(t *testing.T) {
 	fs := disk.NewMem()
 	fs.SetSpace(150 << 20)
 	w := streamtest.Start(t, fs, func(o *jetstream.Options) { o.ID = "NID" })
