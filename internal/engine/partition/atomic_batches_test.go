@@ -41,7 +41,7 @@ func TestBatchesSurviveACrashWhole(t *testing.T) {
 					}
 					acked[id] = n
 				}
-				w = w.Crash(r)
+				w = crashAndRestart(w, r)
 				checkBatches(w, acked)
 			}
 			w.Stop()
