@@ -71,7 +71,7 @@ func (e *Engine) HandOver() {
 	}
 	var leading []*partition.Partition
 	for _, p := range e.env.Select(func(p *partition.Partition) bool { return p.IsLeader() && p.Log() != nil && !p.Tenant.Closing.Load() }) {
-		if p.HandOver() {
+		if p.Group.HandOver() {
 			leading = append(leading, p)
 		}
 	}

@@ -62,7 +62,7 @@ func (rb *rebalancer) transfer(p *partition.Partition, node consensus.Node) bool
 	if before, ok := rb.transfers[p]; ok && before.to == node && before.at.After(rb.since[node]) {
 		return false // the server did not keep the stream, so its replica has a problem
 	}
-	if time.Since(time.Unix(0, p.LedSince())) < leadMin || p.Assignment().Move != nil || !p.TransferLeadership(node) {
+	if time.Since(time.Unix(0, p.LedSince())) < leadMin || p.Assignment().Move != nil || !p.Group.TransferLeadership(node) {
 		return false
 	}
 	rb.transfers[p] = leaderTransfer{node, time.Now()}

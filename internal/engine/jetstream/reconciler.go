@@ -72,11 +72,11 @@ func (rc *reconciler) adviseLeader(g *metagroup.Group, advised uint64) uint64 {
 
 // reconcileMembers changes the members of the groups that this server leads, if the roster wants different ones.
 func (rc *reconciler) reconcileMembers(ctx context.Context, g *metagroup.Group) {
-	changing := rc.env.Select(func(p *partition.Partition) bool { return p.IsLeader() && p.Replicated() && !p.MembersSettled() })
+	changing := rc.env.Select(func(p *partition.Partition) bool { return p.IsLeader() && p.Replicated() && !p.Group.MembersSettled() })
 	silent := false // most servers cannot be reached
 	for _, p := range changing {
 		a := p.Assignment()
-		done, err := p.ReconcileMembers(a.Replicas)
+		done, err := p.Group.ReconcileMembers(a.Replicas)
 		if err != nil || !done {
 			continue // it is tried again soon
 		}
@@ -89,7 +89,7 @@ func (rc *reconciler) reconcileMembers(ctx context.Context, g *metagroup.Group) 
 				continue
 			}
 		}
-		p.SetMembersSettled(a.Revision)
+		p.Group.SetMembersSettled(a.Revision)
 	}
 }
 
@@ -194,7 +194,7 @@ func (rc *reconciler) serveEntry(g *metagroup.Group, have, want *meta.Assignment
 	}
 	t.RestartSources(p.Name)
 	if survives {
-		rc.tasks.Go("what is left", p.LogRescue)
+		rc.tasks.Go("what is left", p.Group.LogRescue)
 	}
 	begins := want.Revision == 0 || have != nil && have.InitialVoters == nil // the group
 	if l := p.Log(); l != nil && begins && want.InitialVoters[uint64(want.ID)%uint64(len(want.InitialVoters))] == *want.ReplicaOn(rc.env.Net.Self) {

@@ -86,7 +86,7 @@ func (p *Partition) readdress() {
 	if l == nil || p.ended != nil || l.p.handingOver.Load() {
 		return
 	}
-	p.subscribe(p.Assignment().Config.Subjects)
+	p.subs.subscribe(p.Assignment().Config.Subjects)
 	l.unsubscribeAPI()
 	l.subscribeAPI()
 	for _, c := range l.consumers() {

@@ -31,7 +31,7 @@ func (p *Partition) Close() (err error) {
 // CloseAfter stops accepting messages, waits for pending commands, calls last in the loop unless it is nil, and closes
 // the partition. If last fails, an unreplicated partition stays open and continues.
 func (p *Partition) CloseAfter(last func(*replica.Replica) error) error {
-	p.unsubscribe()
+	p.subs.unsubscribe()
 	done := make(chan error, 1)
 	finish := func() {
 		var err error
@@ -57,7 +57,7 @@ func (p *Partition) CloseAfter(last func(*replica.Replica) error) error {
 
 // resume puts a stream that was about to be closed back into service. It runs in the loop.
 func (p *Partition) resume() {
-	p.resubscribe()
+	p.subs.resubscribe()
 	if p.leader != nil && p.ended == nil {
 		p.leader.wakeConsumers()
 	}
@@ -65,7 +65,7 @@ func (p *Partition) resume() {
 
 // Delete ends a partition whose stream was deleted, and removes its data.
 func (p *Partition) Delete() {
-	p.unsubscribe()
+	p.subs.unsubscribe()
 	p.ask(p.delete, func(*jsapi.Error) { p.delete() })
 }
 

@@ -153,7 +153,7 @@ func (l *leader) handOver(transfer func()) {
 		return
 	}
 	p := l.p
-	p.subscribe(nil)
+	p.subs.subscribe(nil)
 	p.handingOver.Store(true)
 	l.stop(func() {
 		transfer()

@@ -2,6 +2,7 @@ package partition
 
 import (
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"dunlin/internal/core/meta"
@@ -11,14 +12,23 @@ import (
 	"dunlin/internal/proto/jsapi"
 )
 
+// Group is a replicated partition as a member of its Raft group: it knows who leads, moves the leadership, and changes
+// the members. Any goroutine may use it.
+type Group struct {
+	p         *Partition
+	ledIn     atomic.Uint64 // the last term in which this server led
+	settledAt atomic.Uint64 // the revision of the assignment whose replicas the group has, plus one
+}
+
 // LedLast reports whether this server was the last one to lead the stream before the current or the next leader.
-func (p *Partition) LedLast() bool {
-	led := p.ledIn.Load()
-	return led > 0 && p.Log().Term() <= led+1
+func (g *Group) LedLast() bool {
+	led := g.ledIn.Load()
+	return led > 0 && g.p.Log().Term() <= led+1
 }
 
 // LedElsewhere reports whether another server leads a replicated stream, as far as this server knows.
-func (p *Partition) LedElsewhere() bool {
+func (g *Group) LedElsewhere() bool {
+	p := g.p
 	at := p.Assignment().Locations()[p.Log().Leader()]
 	return at != 0 && at != p.env.Net.Self && p.env.Net.IsUp(at)
 }
@@ -30,7 +40,8 @@ func (p *Partition) LeaderChanged() { p.Changes.Notify() }
 func (p *Partition) Accepts() bool { return p.IsLeader() && !p.handingOver.Load() }
 
 // TransferLeadership makes another server lead the stream. It returns false if that is not possible now.
-func (p *Partition) TransferLeadership(node consensus.Node) bool {
+func (g *Group) TransferLeadership(node consensus.Node) bool {
+	p := g.p
 	log := p.Log()
 	servers := p.Assignment().Locations()
 	for _, r := range log.Status().Replicas {
@@ -48,7 +59,8 @@ func (p *Partition) TransferLeadership(node consensus.Node) bool {
 }
 
 // hasSuccessor reports whether another server could lead the stream now.
-func (p *Partition) hasSuccessor() bool {
+func (g *Group) hasSuccessor() bool {
+	p := g.p
 	log, servers := p.Log(), p.Assignment().Locations()
 	return slices.ContainsFunc(log.Status().Replicas, func(r consensus.ReplicaStatus) bool {
 		node := servers[r.Replica]
@@ -58,9 +70,10 @@ func (p *Partition) hasSuccessor() bool {
 
 // HandOver begins to make another server lead the partition. It returns false if this server does not lead it, or no
 // other one could.
-func (p *Partition) HandOver() bool {
+func (g *Group) HandOver() bool {
+	p := g.p
 	log := p.Log()
-	if log == nil || !p.IsLeader() || !p.hasSuccessor() {
+	if log == nil || !p.IsLeader() || !g.hasSuccessor() {
 		return false
 	}
 	if p.IsIdle() {
@@ -76,7 +89,8 @@ const HandOverMax = 2 * time.Second
 
 // ReconcileMembers takes the next step towards giving a group the wanted replicas. This server leads the group. It reports
 // whether there is nothing left to do.
-func (p *Partition) ReconcileMembers(want []meta.ReplicaRef) (done bool, err error) {
+func (g *Group) ReconcileMembers(want []meta.ReplicaRef) (done bool, err error) {
+	p := g.p
 	log := p.Log()
 	status := log.Status()
 	list := make([]placement.Replica, len(want))
@@ -110,10 +124,10 @@ func (p *Partition) ReconcileMembers(want []meta.ReplicaRef) (done bool, err err
 }
 
 // MembersSettled reports whether the partition's group is known to have the replicas of its assignment.
-func (p *Partition) MembersSettled() bool { return p.settledAt.Load() == p.Assignment().Revision+1 }
+func (g *Group) MembersSettled() bool { return g.settledAt.Load() == g.p.Assignment().Revision+1 }
 
 // SetMembersSettled records that the group has the replicas of a revision.
-func (p *Partition) SetMembersSettled(revision uint64) { p.settledAt.Store(revision + 1) }
+func (g *Group) SetMembersSettled(revision uint64) { g.settledAt.Store(revision + 1) }
 
 // votesWithin is how many entries a learner may lack when it becomes a voter: each may have many megabytes, and a
 // majority may have to wait for them.

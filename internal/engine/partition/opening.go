@@ -148,10 +148,11 @@ func (p *Partition) start() <-chan struct{} {
 }
 
 // LogRescue logs what is left of a rescued stream, if this server leads it.
-func (p *Partition) LogRescue(ctx context.Context) {
+func (g *Group) LogRescue(ctx context.Context) {
+	p := g.p
 	task.Await(ctx, func(w *task.Waiter) bool {
 		w.Watch(&p.Changes)
-		return p.IsLeader() || p.LedElsewhere()
+		return p.IsLeader() || g.LedElsewhere()
 	})
 	p.ask(func() {
 		last, until := p.replica.Store.State(), "no messages"

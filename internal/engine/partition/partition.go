@@ -32,8 +32,6 @@ type Partition struct {
 	leads       atomic.Bool                   // whether this server is the leader
 	log         atomic.Pointer[consensus.Log] // nil if the stream is not replicated
 	ledSince    atomic.Int64                  // Unix time in ns; 0 while another server leads
-	ledIn       atomic.Uint64                 // the last term in which this server led
-	settledAt   atomic.Uint64                 // the revision of the assignment whose replicas the group has, plus one
 	fault       atomic.Pointer[jsapi.Error]   // the error that has stopped the partition
 	handingOver atomic.Bool                   // whether the leader refuses new work, because another server should lead
 	// Changes is notified when the leader changes, a hand-over ends, or settings are applied.
@@ -45,6 +43,7 @@ type Partition struct {
 	ended   *jsapi.Error // why the partition no longer does anything
 	startup startupWork
 
+	Group        Group
 	subs         ingestSubs
 	inbox        inbox
 	batching     batching
@@ -71,6 +70,7 @@ type replicaHost struct {
 func (p *Partition) connectParts() *Partition {
 	p.inbox.p, p.batching.p, p.loop.p, p.out.p, p.reader.p, p.directGets.p = p, p, p, p, p, p
 	p.settings.p, p.checkpointer.p, p.snapshots.p, p.auditor.p, p.advisories.p = p, p, p, p, p
+	p.Group.p, p.subs.p = p, p
 	p.inbox.drained.L, p.inbox.woken.L = &p.inbox.mu, &p.inbox.mu
 	return p
 }
@@ -130,7 +130,7 @@ func (p *Partition) setTerm(term uint64) {
 	defer p.Changes.Notify()
 	p.stepDown(consumer.LeadershipChange, jsapi.ErrClusterNotAvail)
 	if term > 0 {
-		p.ledIn.Store(term)
+		p.Group.ledIn.Store(term)
 		p.ledSince.Store(time.Now().UnixNano())
 	}
 	if was := p.leads.Swap(term > 0); term > 0 && p.ended == nil {
@@ -143,7 +143,7 @@ func (p *Partition) setTerm(term uint64) {
 	p.handingOver.Store(false)
 	if p.Replicated() {
 		if p.settings.apply(); term == 0 {
-			p.subscribe(nil)
+			p.subs.subscribe(nil)
 		}
 	}
 }

@@ -81,7 +81,7 @@ func (s *settings) apply() {
 	}
 	config := s.latest()
 	p.batching.allow(config)
-	p.subscribe(config.Subjects)
+	p.subs.subscribe(config.Subjects)
 	l.startSources(config)
 }
 

@@ -69,7 +69,7 @@ func (t *Tenant) Close() {
 	}
 	var left []<-chan struct{}
 	for _, p := range t.Partitions() {
-		p.unsubscribe()
+		p.subs.unsubscribe()
 		done := make(chan struct{})
 		leave := func() {
 			_ = p.close(jsapi.ErrNotEnabledForAccount) // close logs its errors
@@ -137,7 +137,7 @@ func (t *Tenant) Stop() (err error) {
 // Unsubscribe stops all partitions from receiving messages.
 func (t *Tenant) Unsubscribe() {
 	for _, p := range t.Partitions() {
-		p.unsubscribe()
+		p.subs.unsubscribe()
 	}
 }
 

@@ -151,8 +151,8 @@ func (r *request) awaitLeader() {
 func (r *request) awaitReplica(p *partition.Partition) {
 	r.await(func(w *task.Waiter) func() {
 		w.Watch(&p.Changes)
-		switch elsewhere, here := p.LedElsewhere(), p.Accepts(); {
-		case r.last && (here || elsewhere && !p.LedLast()): // the leader in between has handled the call
+		switch elsewhere, here := p.Group.LedElsewhere(), p.Accepts(); {
+		case r.last && (here || elsewhere && !p.Group.LedLast()): // the leader in between has handled the call
 			return r.drop
 		case elsewhere:
 			return r.resend
@@ -172,7 +172,7 @@ func (r *request) awaitRevision() {
 			if w.Watch(&p.Changes); p.Accepts() && p.HasRevision(r.number(hdrRevision)) {
 				return r.start
 			}
-			if p.Log() != nil && p.LedElsewhere() && p.Assignment().Move == nil && p.Assignment().Revision >= r.number(hdrRevision) {
+			if p.Log() != nil && p.Group.LedElsewhere() && p.Assignment().Move == nil && p.Assignment().Revision >= r.number(hdrRevision) {
 				return r.drop
 			}
 		} else if a := s.api.member.Lookup(s.Account.Name, r.to.Stream); a != nil && a.ID == id && a.ReplicaOn(s.Env.Net.Self) == nil {
@@ -210,12 +210,12 @@ func (s *Service) holdForLeader(to *jsapi.Address, m *wire.Msg, b *sublist.Batch
 	}
 	last := false
 	switch _, server := b.Origin.(sublist.PeerSink); {
-	case p.LedLast(), idempotent[to.Call] && wire.Field(header, hdrResent) == nil:
-		if p.LedElsewhere() && !p.Log().Between() {
+	case p.Group.LedLast(), idempotent[to.Call] && wire.Field(header, hdrResent) == nil:
+		if p.Group.LedElsewhere() && !p.Log().Between() {
 			return false // that leader has received the call, too
 		}
 		last = !idempotent[to.Call]
-	case p.LedElsewhere(), server && wire.Field(header, hdrResent) == nil:
+	case p.Group.LedElsewhere(), server && wire.Field(header, hdrResent) == nil:
 		return false
 	}
 	return s.accept(to, m, b, func(r *request) {
