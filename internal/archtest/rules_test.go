@@ -25,7 +25,7 @@ func TestRepository(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, r := range rules() {
+	for _, r := range append(rules(), packageRules()...) {
 		t.Run(r.name, func(t *testing.T) {
 			wrong := r.check(repo)
 			slices.Sort(wrong)
@@ -38,7 +38,7 @@ func TestRepository(t *testing.T) {
 
 // TestRulesCanFail runs every rule on its samples.
 func TestRulesCanFail(t *testing.T) {
-	for _, r := range rules() {
+	for _, r := range append(rules(), packageRules()...) {
 		t.Run(r.name, func(t *testing.T) {
 			bad := 0
 			for _, s := range r.samples {
