@@ -14,3 +14,9 @@ func (s *Server) EndReplication(n *replication.Net) {
 	s.streams.connectReplicas(nil)
 	n.Close()
 }
+
+// RequestDrain does what a request of the system account to drain the server does.
+func (s *Server) RequestDrain() error {
+	_, err := (*systemHost)(s).Drain()
+	return err
+}

@@ -74,8 +74,11 @@ type Server struct {
 	loaded  time.Time     // of the configuration
 	done    chan struct{}
 	opened  chan struct{} // closed when Start has succeeded or failed
-	reloads sync.Mutex    // one at a time
-	infoMu  sync.Mutex    // held while cfg and opts are replaced
+
+	portsClosed chan struct{} // closed when lame duck mode has closed the ports for clients
+
+	reloads sync.Mutex // one at a time
+	infoMu  sync.Mutex // held while cfg and opts are replaced
 }
 
 // env is what all parts of a server have in common.
@@ -134,7 +137,7 @@ func New(opts *Options, more ...Option) (*Server, error) {
 	if err := opts.Validate(); err != nil {
 		return nil, err
 	}
-	s := &Server{done: make(chan struct{}), opened: make(chan struct{})}
+	s := &Server{done: make(chan struct{}), opened: make(chan struct{}), portsClosed: make(chan struct{})}
 	s.env = env{log: slog.New(slog.DiscardHandler), group: task.NewGroup("server"), start: time.Now(), infoChanged: s.refreshInfo}
 	for _, o := range more {
 		if o != nil {

@@ -42,6 +42,7 @@ func (s *Server) subsystems() []subsystem {
 		{reload: s.reloadClients, stop: s.clients.closeAll, report: s.status.ReportClients},
 		{off: s.system == nil, start: s.startSystem, reload: s.reloadSystem, leave: s.system.LameDuck, stop: s.system.Stop},
 		{start: s.streams.startStreams, reload: s.streams.reloadStreams, leave: s.streams.leaveStreams, stop: s.streams.stopStreams, report: s.status.ReportStreams},
+		{leave: func() { close(s.portsClosed) }},
 		{off: !s.mqtt.on, compile: s.mqtt.compile, warn: s.mqtt.warn, start: s.mqtt.listen, leave: s.mqtt.close, stop: s.mqtt.stop, report: s.mqtt.report},
 		{start: s.nats.listen, leave: s.nats.close, stop: s.nats.close},
 		{off: s.rebalancer == nil, start: s.rebalancer.Start, report: s.rebalancer.Report},

@@ -149,6 +149,11 @@ func (h *systemHost) Drain() (*sysapi.Drained, error) {
 	if !h.group.Go("drain", func(context.Context) { (*Server)(h).Drain() }) {
 		return nil, errors.New("the server is shutting down")
 	}
+	select { // until then, a client could connect right after it has been counted
+	case <-h.portsClosed:
+	case <-time.After(time.Second):
+		return nil, errors.New("the server is starting or shutting down, and cannot be drained now")
+	}
 	left := &sysapi.Drained{Clients: h.clients.count()}
 	if e := h.streams.engine.Load(); e != nil {
 		left.Leads, left.Single = e.Leads()
