@@ -2,8 +2,8 @@ package meta
 
 import "testing"
 
-// TestMustYield: the roster decides about a server's files only if it knows their replica.
-func TestMustYield(t *testing.T) {
+// TestIsUnrelatedTo: the metadata decides about a server's files only if it knows their replica.
+func TestIsUnrelatedTo(t *testing.T) {
 	const self = 1
 	mine, other, third := ReplicaRef{11, self}, ReplicaRef{22, 2}, ReplicaRef{33, 3}
 	only := func(c ...ReplicaRef) []ReplicaRef { return c }
@@ -22,7 +22,7 @@ func TestMustYield(t *testing.T) {
 		"moved away, not tracked":  {replica, Assignment{Revision: 4, InitialVoters: only(other), Replicas: only(other)}, false, false},
 		"placement lost in rescue": {replica, Assignment{Revision: 2, InitialVoters: only(other), Replicas: only(other)}, true, true},
 		"another history":          {replica, Assignment{Revision: 4, InitialVoters: only(third), Replicas: only(third)}, false, true},
-		"an old order":             {replica, Assignment{Replicas: only(other)}, true, false},
+		"an old command":           {replica, Assignment{Replicas: only(other)}, true, false},
 	} {
 		if got := c.have.IsUnrelatedTo(&c.listed, self, c.tracked); got != c.want {
 			t.Errorf("%s: %t", name, got)

@@ -7,13 +7,13 @@ import (
 	"dunlin/internal/proto/jsapi"
 )
 
-// Command changes the roster. Apart from the ticket and similar fields, exactly one field is set.
+// Command changes the State. Of the fields from Version on, exactly one is set.
 type Command struct {
-	// RequestID is a random number by which the server that gives the order recognises it.
+	// RequestID is a random number by which the server that proposes the command recognises it.
 	RequestID uint64 `json:"ticket"`
-	// Group is the group that the order is for, 0 if unknown.
+	// Group is the meta group that the command is for, 0 if unknown.
 	Group raftid.Group `json:"group,omitempty"`
-	// After is the last order that the server knew when it gave this one, 0 if unknown.
+	// After is the last index that the server had applied when it proposed the command; 0 if unknown.
 	After uint64 `json:"after,omitempty"`
 	// Budget is for the leader, which checks Stream against it before it appends the command. Apply ignores it.
 	Budget *Budget `json:"budget,omitempty"`
@@ -25,9 +25,10 @@ type Command struct {
 	Remove raftid.Node `json:"remove,omitempty"`
 	// Stream is a new stream, the next revision of one, or a deleted one.
 	Stream *Assignment `json:"stream,omitempty"`
-	// Settled: the group of a stream has exactly the members that this revision specifies.
+	// Settled reports that the group of a stream has exactly the members that this revision specifies.
 	Settled *Settled `json:"settled,omitempty"`
-	// Gone: a server has removed everything that it had of a deleted stream, or of a replica that has left it.
+	// Gone reports that a server has removed everything that it had of a deleted stream, or of a replica that has left
+	// it.
 	Gone *Gone `json:"gone,omitempty"`
 	// Import contains streams that were created elsewhere.
 	Import *Import `json:"bring,omitempty"`
@@ -37,21 +38,21 @@ type Command struct {
 	Refused *jsapi.Error `json:"refused,omitempty"`
 }
 
-// Import are existing streams with their servers: those of another group, or of a server that was on its own. The same
+// Import brings in existing streams with their servers, from another meta group or from a standalone server. The same
 // streams may be sent more than once.
 type Import struct {
-	Group   raftid.Group  `json:"group,omitempty"` // 0: a server's own
+	Group   raftid.Group  `json:"group,omitempty"` // 0 for the streams of a standalone server
 	Servers []*Server     `json:"servers,omitempty"`
 	Removed []raftid.Node `json:"removed,omitempty"`
 	Streams []*Assignment `json:"streams,omitempty"`
-	// Complete: everything that the group has was sent. Joined are groups that had joined it before.
+	// Complete means that all streams of Group have been sent. Joined lists the groups that had joined it before.
 	Complete bool           `json:"complete,omitempty"`
 	Joined   []raftid.Group `json:"joined,omitempty"`
 }
 
-// Valid reports whether another server may send this.
-func (b *Import) Valid() bool {
-	return b != nil && b.Group != 0 && !slices.Contains(b.Servers, nil) && !slices.ContainsFunc(b.Streams, func(a *Assignment) bool { return a == nil || a.Config == nil })
+// Valid reports whether an import from another server is well-formed.
+func (im *Import) Valid() bool {
+	return im != nil && im.Group != 0 && !slices.Contains(im.Servers, nil) && !slices.ContainsFunc(im.Streams, func(a *Assignment) bool { return a == nil || a.Config == nil })
 }
 
 type Settled struct {
@@ -62,6 +63,6 @@ type Settled struct {
 type Gone struct {
 	Stream raftid.Group `json:"stream"`
 	Server raftid.Node  `json:"server"`
-	// Replicas are its former replicas. Without them, the stream was deleted.
+	// Replicas are the server's former replicas. If nil, the whole stream was deleted.
 	Replicas []raftid.Node `json:"replicas,omitempty"`
 }

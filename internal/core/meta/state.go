@@ -13,41 +13,41 @@ import (
 	"dunlin/internal/proto/subject"
 )
 
-// State is what the servers of a cluster agree on: the servers that keep streams, and the streams. The same orders
-// lead to the same roster.
+// State is what the servers of a cluster agree on: the servers that keep streams, and the streams. The same commands
+// lead to the same State.
 type State struct {
 	Servers map[raftid.Node]*Server      `json:"servers"`
 	Streams map[raftid.Group]*Assignment `json:"streams"`
 	Removed map[raftid.Node]bool         `json:"removed"` // servers that must not come back
 	// Former describes the removed servers, so that a new server with the same name knows which replicas it replaces.
-	// No order depends on it, because earlier versions do not keep it.
+	// No command depends on it, because earlier versions do not keep it.
 	Former []*Server `json:"former,omitempty"`
-	// Version is what all servers support: see Version.
+	// Version is the version of the commands that is in force.
 	Version int `json:"level,omitempty"`
 	// Joins is the group that this one is about to become part of. From then on, nothing changes here.
 	Joins raftid.Group `json:"joins,omitempty"`
-	// Joined are groups that have become part of this one. Some servers may still belong to them.
+	// Joined lists groups that have become part of this one. Some servers may still belong to them.
 	Joined map[raftid.Group]bool `json:"joined,omitempty"`
-	// Rescued are groups that had lost most of their servers, and have continued as this one. If one of them has a
-	// leader after all, it joins like any other group; servers without a leader may join, too.
+	// Rescued lists groups that had lost a majority of their servers, and have continued as this one. If one of them
+	// has a leader after all, it joins like any other group; servers without a leader may join, too.
 	Rescued []raftid.Group `json:"rescued,omitempty"`
-	// Tombstones are deleted streams, most recent last. A late order must not bring one back.
+	// Tombstones are deleted streams, most recent last. A late command must not bring one back.
 	Tombstones []Tombstone `json:"ended,omitempty"`
 
-	names map[streamName]raftid.Group // only of those that are served
+	names map[streamName]raftid.Group // streams that are served
 	aside map[raftid.Group]bool       // streams that are not served
 }
 
 type streamName struct{ account, name string }
 
-// Tombstone is a deleted stream, with the index of the order that deleted it.
+// Tombstone is a deleted stream, with the index of the command that deleted it.
 type Tombstone struct {
 	Stream raftid.Group `json:"stream"`
 	At     uint64       `json:"at"`
 }
 
-// lateMax is how many other orders may overtake an order before it is refused, so that streams deleted earlier need not
-// be remembered.
+// lateMax is how many other commands may overtake a command before it is refused, so that streams deleted earlier need
+// not be remembered.
 const lateMax = 4096
 
 // Server is a server that stores streams.
@@ -56,12 +56,12 @@ type Server struct {
 	Name    string      `json:"name"`
 	Cluster string      `json:"cluster,omitempty"`
 	Tags    []string    `json:"tags,omitempty"`
-	Version int         `json:"level,omitempty"` // that its version supports
+	Version int         `json:"level,omitempty"` // the latest Version that it supports
 }
 
-// Version counts the versions of what orders do. A new version begins with an order, once all servers support it:
-// otherwise, their rosters would differ for ever. The first one introduced Bring and Join, and remembers what servers
-// still have to remove.
+// Version is the latest version of the commands. A new version takes effect by a command, once all servers support it:
+// otherwise, their states would differ for ever. Version 1 introduced Import and Join, and remembers what servers still
+// have to remove.
 const Version = 1
 
 func NewState() State {
@@ -85,12 +85,12 @@ var (
 	ErrRevision = errors.New("the stream was changed meanwhile; try again")
 	ErrDeleted  = errors.New("the stream was deleted")
 	errReplicas = errors.New("its replicas are inconsistent; this is a bug in dunlin")
-	ErrMerging  = jsapi.ErrClusterNotAvail // soon, another group decides
-	errLate     = jsapi.ErrClusterNotAvail // it is repeated, if a client still wants it
+	ErrMerging  = jsapi.ErrClusterNotAvail // another meta group is about to take over
+	errLate     = jsapi.ErrClusterNotAvail // the client may retry
 	ErrRemoved  = errors.New("the server was removed from the cluster; to let it come back, start it with an empty store_dir")
 )
 
-// Apply executes the order at an index, or refuses it. touched are the streams that it affects.
+// Apply executes the command at an index, or refuses it. touched are the streams that it affects.
 func (st *State) Apply(at uint64, cmd *Command) (touched []raftid.Group, err error) {
 	switch {
 	case st.Version > 0 && cmd.After > 0 && at > cmd.After+lateMax:
@@ -125,7 +125,7 @@ func (st *State) Apply(at uint64, cmd *Command) (touched []raftid.Group, err err
 	case cmd.Settled != nil:
 		if a := st.Streams[cmd.Settled.Stream]; a != nil && a.Revision == cmd.Settled.Revision && !a.Deleted {
 			next := *a
-			next.Revision++ // decisions made in the meantime may still refer to the old replicas
+			next.Revision++ // commands proposed in the meantime may still refer to the old replicas
 			next.Leaving, next.Move = nil, nil
 			next.Left = st.formerReplicas(a, &next)
 			st.Streams[a.ID] = &next
@@ -137,7 +137,7 @@ func (st *State) Apply(at uint64, cmd *Command) (touched []raftid.Group, err err
 	return nil, nil
 }
 
-// putStream adds a stream in its current form.
+// putStream adds a stream, or its next revision.
 func (st *State) putStream(a *Assignment) error {
 	old := st.Streams[a.ID]
 	switch {
@@ -146,7 +146,7 @@ func (st *State) putStream(a *Assignment) error {
 	case old == nil && a.Revision > 0 || old != nil && a.Revision != old.Revision+1:
 		return ErrRevision
 	case !a.Deleted && (len(a.Replicas) == 0 || len(a.Replicas) > 1 && a.InitialVoters == nil):
-		return errReplicas // each would have its own log
+		return errReplicas // without a group, each replica would have its own log
 	case old == nil && st.Lookup(a.Account, a.Config.Name) != nil:
 		return jsapi.ErrStreamNameExist
 	case !a.Deleted && a.Aside == "":
@@ -178,21 +178,21 @@ func (st *State) index(a *Assignment) {
 	}
 }
 
-// importStreams adds existing streams. None is refused: if another stream has the name or subjects of one, the new one is set
-// aside.
-func (st *State) importStreams(b *Import) (touched []raftid.Group) {
-	if st.Joined[b.Group] {
+// importStreams adds existing streams. None is refused: if another stream has the name or subjects of one, the new one
+// is set aside.
+func (st *State) importStreams(im *Import) (touched []raftid.Group) {
+	if st.Joined[im.Group] {
 		return nil // it is a late repetition
 	}
-	for _, s := range b.Servers {
+	for _, s := range im.Servers {
 		if st.Servers[s.Node] == nil && !st.Removed[s.Node] {
 			st.Servers[s.Node] = s
 		}
 	}
-	for _, n := range b.Removed {
+	for _, n := range im.Removed {
 		st.Removed[n] = true
 	}
-	for _, a := range b.Streams {
+	for _, a := range im.Streams {
 		if old := st.Streams[a.ID]; old != nil && old.Revision >= a.Revision || st.hasTombstone(a.ID) {
 			continue
 		}
@@ -201,9 +201,9 @@ func (st *State) importStreams(b *Import) (touched []raftid.Group) {
 		st.index(&next)
 		touched = append(touched, a.ID)
 	}
-	if b.Complete {
-		st.Joined[b.Group] = true
-		for _, g := range b.Joined {
+	if im.Complete {
+		st.Joined[im.Group] = true
+		for _, g := range im.Joined {
 			st.Joined[g] = true
 		}
 	}
@@ -216,10 +216,10 @@ func (st *State) serveAsideStreams() (touched []raftid.Group) {
 		return cmp.Or(st.Streams[a].Created.Compare(st.Streams[b].Created), cmp.Compare(a, b))
 	})
 	for _, id := range waiting {
-		e := st.Streams[id]
-		if why := st.asideReason(e); why != e.Aside {
-			next := *e
-			next.Revision, next.Aside = e.Revision+1, why
+		a := st.Streams[id]
+		if why := st.asideReason(a); why != a.Aside {
+			next := *a
+			next.Revision, next.Aside = a.Revision+1, why
 			st.index(&next)
 			touched = append(touched, id)
 		}
@@ -241,8 +241,8 @@ func (st *State) asideReason(a *Assignment) string {
 	return ""
 }
 
-// conflict is another stream that is being served and has the same name, or shares a subject, which taken returns. The
-// result is the same on every server.
+// conflict returns a served stream that has the same name as a, or else one whose subjects overlap a's subject taken.
+// The result is the same on every server.
 func (st *State) conflict(a *Assignment) (first *Assignment, taken string) {
 	if id := st.names[streamName{a.Account, a.Config.Name}]; id != 0 && id != a.ID {
 		return st.Streams[id], ""
@@ -278,8 +278,8 @@ func (st *State) removeServer(at uint64, server raftid.Node) {
 	}
 }
 
-// forgetReplicas records that a server no longer has anything of a stream, or of replicas that it had. A deleted stream is
-// removed once this is true for all its servers.
+// forgetReplicas records that a server no longer has anything of a stream, or of replicas that it had. A deleted stream
+// is removed once this is true for all its servers.
 func (st *State) forgetReplicas(at uint64, g *Gone) {
 	old := st.Streams[g.Stream]
 	if old == nil || !old.Deleted && g.Replicas == nil {
@@ -300,7 +300,7 @@ func (st *State) forgetReplicas(at uint64, g *Gone) {
 		return
 	}
 	if delete(st.Streams, g.Stream); st.Version > 0 {
-		st.Tombstones = append(slices.DeleteFunc(st.Tombstones, func(e Tombstone) bool { return at > e.At+lateMax }), Tombstone{g.Stream, at})
+		st.Tombstones = append(slices.DeleteFunc(st.Tombstones, func(t Tombstone) bool { return at > t.At+lateMax }), Tombstone{g.Stream, at})
 	}
 }
 
@@ -314,11 +314,11 @@ func (st *State) forgetRemoved(at uint64, a *Assignment) {
 }
 
 func (st *State) hasTombstone(stream raftid.Group) bool {
-	return slices.ContainsFunc(st.Tombstones, func(e Tombstone) bool { return e.Stream == stream })
+	return slices.ContainsFunc(st.Tombstones, func(t Tombstone) bool { return t.Stream == stream })
 }
 
-// formerReplicas are former replicas of a stream that their servers may still have: a server that is down learns of the change
-// later.
+// formerReplicas returns the former replicas of a stream that their servers may still have: a server that is down
+// learns of the change later.
 func (st *State) formerReplicas(a, next *Assignment) (list []ReplicaRef) {
 	if st.Version == 0 {
 		return nil
@@ -331,7 +331,7 @@ func (st *State) formerReplicas(a, next *Assignment) (list []ReplicaRef) {
 	return list
 }
 
-// CanUpgrade reports whether all servers support more than before, including those that vote.
+// CanUpgrade reports whether Version is not in force yet, although all servers support it and every voter is listed.
 func (st *State) CanUpgrade(voters []raftid.Node) bool {
 	if st.Version >= Version || slices.ContainsFunc(voters, func(n raftid.Node) bool { return st.Servers[n] == nil }) {
 		return false
@@ -359,7 +359,7 @@ func (st *State) Lookup(account, name string) *Assignment {
 	return first
 }
 
-// List lists the streams of an account. It includes those that are set aside, which may share a name.
+// List returns the streams of an account, including the ones that are set aside, which may share a name.
 func (st *State) List(account string) (list []*Assignment) {
 	for _, a := range st.Streams {
 		if a.Account == account && !a.Deleted {

@@ -11,22 +11,22 @@ import (
 	"dunlin/internal/proto/jsapi"
 )
 
-// orders applies orders like the servers, after decoding them.
-type orders struct {
+// applier applies commands like the servers, after decoding them.
+type applier struct {
 	t *testing.T
 	State
 	at uint64
 }
 
-func newOrders(t *testing.T) *orders {
-	r := &orders{t: t, State: NewState()}
-	if err := r.give(&Command{Version: Version}); err != nil {
+func newApplier(t *testing.T) *applier {
+	r := &applier{t: t, State: NewState()}
+	if err := r.apply(&Command{Version: Version}); err != nil {
 		t.Fatal(err)
 	}
 	return r
 }
 
-func (r *orders) give(cmd *Command) error {
+func (r *applier) apply(cmd *Command) error {
 	r.t.Helper()
 	r.at++
 	if cmd.After == 0 {
@@ -44,7 +44,7 @@ func (r *orders) give(cmd *Command) error {
 	return err
 }
 
-func made(id raftid.Group, name, subject string, on ...raftid.Node) *Assignment {
+func newAssignment(id raftid.Group, name, subject string, on ...raftid.Node) *Assignment {
 	a := &Assignment{ID: id, Account: "A", Created: time.Unix(int64(id), 0), Config: &jsapi.StreamConfig{Name: name, Subjects: []string{subject}}}
 	for _, server := range on {
 		a.Replicas = append(a.Replicas, ReplicaRef{raftid.Node(id)*100 + server, server})
@@ -53,24 +53,24 @@ func made(id raftid.Group, name, subject string, on ...raftid.Node) *Assignment 
 	return a
 }
 
-// TestLateOrders: the order that created a stream is repeated long after the stream was deleted.
-func TestLateOrders(t *testing.T) {
-	r := newOrders(t)
-	create := &Command{Stream: made(1, "S", "s", 7), After: 1}
+// TestLateCommands: the command that created a stream is repeated long after the stream was deleted.
+func TestLateCommands(t *testing.T) {
+	r := newApplier(t)
+	create := &Command{Stream: newAssignment(1, "S", "s", 7), After: 1}
 	deleted := *create.Stream
 	deleted.Deleted, deleted.Revision = true, 1
 	for _, cmd := range []*Command{create, {Stream: &deleted}, {Gone: &Gone{1, 7, nil}}} {
-		if err := r.give(cmd); err != nil {
+		if err := r.apply(cmd); err != nil {
 			t.Fatal(err)
 		}
 	}
 	for _, later := range []uint64{0, lateMax - 10, 5, 10, lateMax} {
 		r.at += later
-		if err := r.give(create); err == nil || len(r.Streams) > 0 {
-			t.Fatalf("the stream is back by order %d: %v", r.at, err)
+		if err := r.apply(create); err == nil || len(r.Streams) > 0 {
+			t.Fatalf("the stream is back by command %d: %v", r.at, err)
 		}
 	}
-	if err := r.give(&Command{Gone: &Gone{2, 7, nil}}); err != nil || len(r.Tombstones) != 1 {
+	if err := r.apply(&Command{Gone: &Gone{2, 7, nil}}); err != nil || len(r.Tombstones) != 1 {
 		t.Errorf("%d streams that ended are remembered: %v", len(r.Tombstones), err)
 	}
 }
@@ -78,14 +78,14 @@ func TestLateOrders(t *testing.T) {
 // TestReplicaLeaves: a stream remembers a former replica until its server has deleted it, even if the stream is
 // deleted.
 func TestReplicaLeaves(t *testing.T) {
-	r := newOrders(t)
-	s := made(1, "S", "s", 7, 8, 9)
+	r := newApplier(t)
+	s := newAssignment(1, "S", "s", 7, 8, 9)
 	moved := *s
 	moved.Revision, moved.Replicas, moved.Leaving = 1, slices.Concat(s.Replicas[:2], []ReplicaRef{{111, 11}}), s.Replicas[2:]
 	deleted := moved
 	deleted.Deleted, deleted.Revision, deleted.Leaving = true, 3, nil
 	for _, cmd := range []*Command{{Stream: s}, {Stream: &moved}, {Settled: &Settled{1, 1}}} {
-		if err := r.give(cmd); err != nil {
+		if err := r.apply(cmd); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -93,11 +93,11 @@ func TestReplicaLeaves(t *testing.T) {
 		t.Errorf("%+v", a)
 	}
 	for _, cmd := range []*Command{{Stream: &deleted}, {Gone: &Gone{1, 7, nil}}, {Gone: &Gone{1, 8, nil}}, {Gone: &Gone{1, 11, nil}}} {
-		if err := r.give(cmd); err != nil || len(r.Streams[1].PendingRemovals(9)) != 1 {
+		if err := r.apply(cmd); err != nil || len(r.Streams[1].PendingRemovals(9)) != 1 {
 			t.Fatalf("server 9 would not learn that its replica has left: %v", err)
 		}
 	}
-	if err := r.give(&Command{Gone: &Gone{1, 9, []raftid.Node{109}}}); err != nil || r.Streams[1] != nil {
+	if err := r.apply(&Command{Gone: &Gone{1, 9, []raftid.Node{109}}}); err != nil || r.Streams[1] != nil {
 		t.Errorf("%+v %v", r.Streams[1], err)
 	}
 }
@@ -105,15 +105,15 @@ func TestReplicaLeaves(t *testing.T) {
 // TestReplicaComesBack: a server that had to delete a replica gets a new one. If it reports the deletion late, the new
 // one is not forgotten.
 func TestReplicaComesBack(t *testing.T) {
-	r := newOrders(t)
-	s := made(1, "S", "s", 7, 8)
+	r := newApplier(t)
+	s := newAssignment(1, "S", "s", 7, 8)
 	away, back, deleted := *s, *s, *s
 	away.Revision, away.Replicas = 1, s.Replicas[:1]
 	back.Revision, back.Replicas = 2, slices.Concat(s.Replicas[:1], []ReplicaRef{{208, 8}})
 	deleted.Revision, deleted.Replicas, deleted.Deleted = 3, back.Replicas, true
 	gone := &Command{Gone: &Gone{1, 8, []raftid.Node{108}}}
 	for _, cmd := range []*Command{{Stream: s}, {Stream: &away}, gone, {Stream: &back}, {Stream: &deleted}, gone} {
-		if err := r.give(cmd); err != nil {
+		if err := r.apply(cmd); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -122,11 +122,11 @@ func TestReplicaComesBack(t *testing.T) {
 	}
 }
 
-// TestBring adds the streams of another group twice, and once more after that group has joined this one.
-func TestBring(t *testing.T) {
-	r := newOrders(t)
-	for _, a := range []*Assignment{made(1, "ONE", "one", 7), made(2, "TWO", "two.*", 7)} {
-		if err := r.give(&Command{Stream: a}); err != nil {
+// TestImport adds the streams of another group twice, and once more after that group has joined this one.
+func TestImport(t *testing.T) {
+	r := newApplier(t)
+	for _, a := range []*Assignment{newAssignment(1, "ONE", "one", 7), newAssignment(2, "TWO", "two.*", 7)} {
+		if err := r.apply(&Command{Stream: a}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -142,24 +142,24 @@ func TestBring(t *testing.T) {
 		}
 	}
 	for range 2 {
-		for _, cmd := range []*Command{part(false, made(3, "ONE", "three", 8), made(4, "FOUR", "two.x", 8)), part(true, made(5, "ONE", "three", 8))} {
-			if err := r.give(cmd); err != nil {
+		for _, cmd := range []*Command{part(false, newAssignment(3, "ONE", "three", 8), newAssignment(4, "FOUR", "two.x", 8)), part(true, newAssignment(5, "ONE", "three", 8))} {
+			if err := r.apply(cmd); err != nil {
 				t.Fatal(err)
 			}
 		}
 	}
-	if err := r.give(part(true, made(6, "SIX", "six", 8))); err != nil || r.Streams[6] != nil || !r.Joined[5] || !r.Joined[4] || r.Servers[8] == nil {
+	if err := r.apply(part(true, newAssignment(6, "SIX", "six", 8))); err != nil || r.Streams[6] != nil || !r.Joined[5] || !r.Joined[4] || r.Servers[8] == nil {
 		t.Errorf("%+v %v", r.State, err)
 	}
 	const name = "another stream has its name"
 	asides("", "", name, `stream "TWO" takes messages of "two.x", too`, name)
-	if err := r.give(&Command{Stream: made(6, "FOUR", "six", 8)}); !errors.Is(err, jsapi.ErrStreamNameExist) {
+	if err := r.apply(&Command{Stream: newAssignment(6, "FOUR", "six", 8)}); !errors.Is(err, jsapi.ErrStreamNameExist) {
 		t.Errorf("a stream gets the name of one that is kept: %v", err)
 	}
 	for i := range 3 {
 		next := *r.Streams[raftid.Group(i+1)]
 		next.Deleted, next.Revision = true, next.Revision+1
-		if err := r.give(&Command{Stream: &next}); err != nil {
+		if err := r.apply(&Command{Stream: &next}); err != nil {
 			t.Fatal(err)
 		}
 		switch i {
@@ -171,25 +171,25 @@ func TestBring(t *testing.T) {
 			asides("", "", "", "", "")
 		}
 	}
-	if err := r.give(&Command{Join: 3}); err != nil {
+	if err := r.apply(&Command{Join: 3}); err != nil {
 		t.Fatal(err)
 	}
-	if err := r.give(&Command{Stream: made(7, "SEVEN", "seven", 8)}); !errors.Is(err, jsapi.ErrClusterNotAvail) || r.Streams[7] != nil {
+	if err := r.apply(&Command{Stream: newAssignment(7, "SEVEN", "seven", 8)}); !errors.Is(err, jsapi.ErrClusterNotAvail) || r.Streams[7] != nil {
 		t.Errorf("the list of streams changes while the group joins another one: %v", err)
 	}
 }
 
 // TestStreamOfRemovedServer: a stream whose only server is lost can be deleted. Nobody waits for that server.
 func TestStreamOfRemovedServer(t *testing.T) {
-	r := newOrders(t)
-	for _, cmd := range []*Command{{Stream: made(1, "S", "s", 7)}, {Remove: 7}} {
-		if err := r.give(cmd); err != nil {
+	r := newApplier(t)
+	for _, cmd := range []*Command{{Stream: newAssignment(1, "S", "s", 7)}, {Remove: 7}} {
+		if err := r.apply(cmd); err != nil {
 			t.Fatal(err)
 		}
 	}
 	next := *r.Streams[1]
 	next.Deleted, next.Revision = true, next.Revision+1
-	if err := r.give(&Command{Stream: &next}); err != nil {
+	if err := r.apply(&Command{Stream: &next}); err != nil {
 		t.Fatal(err)
 	}
 	if r.Streams[1] != nil {
@@ -197,7 +197,7 @@ func TestStreamOfRemovedServer(t *testing.T) {
 	}
 }
 
-// TestStoredFormerServers reads a roster as it is stored with and without the names of removed servers.
+// TestStoredFormerServers reads a State as it is stored with and without the names of removed servers.
 func TestStoredFormerServers(t *testing.T) {
 	for stored, want := range map[string]int{
 		`{"servers":{},"streams":{},"removed":{"3":true},"level":1}`:                                                 0,

@@ -58,7 +58,7 @@ func (e *Env) apiOf(external string) string {
 // replyScope is the scope of the subjects at which clients acknowledge current deliveries.
 func (t *Tenant) replyScope() string {
 	if t.Env.Neighbour.Load() != nil {
-		return t.named
+		return t.scope
 	}
 	return ""
 }
@@ -66,10 +66,10 @@ func (t *Tenant) replyScope() string {
 // replyScopes returns the scopes at which acknowledgements are accepted, also for deliveries from before there was a
 // Neighbour.
 func (t *Tenant) replyScopes() []string {
-	if t.named == "" || t.Env.Neighbour.Load() != nil {
-		return []string{t.named}
+	if t.scope == "" || t.Env.Neighbour.Load() != nil {
+		return []string{t.scope}
 	}
-	return []string{"", t.named}
+	return []string{"", t.scope}
 }
 
 // Neighbour is a nats-server in the same cluster that has its own streams.

@@ -32,11 +32,11 @@ type Options struct {
 	Domain  string // "" = none
 	Dir     string
 
-	SyncInterval    time.Duration // the period of acknowledged messages that a crash may lose
+	SyncInterval    time.Duration // how much of the latest acknowledged data a crash may lose
 	BufferedBytes   int64         // how much may wait in one inbox
 	BufferedMsgs    int
-	SegmentBytes    int    // 0: the usual size
-	RemoveMsgs      uint64 // how many messages one command removes at most; 0: the usual number
+	SegmentBytes    int    // 0: the default
+	RemoveMsgs      uint64 // how many messages one command removes at most; 0: the default
 	CheckpointBytes int64  // a checkpoint is due after this many bytes
 
 	Log   *slog.Logger
@@ -68,7 +68,7 @@ type Env struct {
 	writers     chan struct{} // has a slot for each checkpoint that may be written at the same time
 	openBatches openBatches
 	transfers   transfers
-	reclaimed   atomic.Int64 // when reclaim last ran
+	reclaimed   atomic.Int64 // when Reclaim last ran
 
 	mu      sync.RWMutex
 	tenants map[string]*Tenant
@@ -160,7 +160,7 @@ func (e *Env) WatchLeaders() {
 	}
 }
 
-// Enabled are the accounts that may have streams, by name.
+// Enabled returns the accounts that may have streams, sorted by name.
 func (e *Env) Enabled() (list []*Tenant) {
 	e.mu.RLock()
 	defer e.mu.RUnlock()
@@ -173,7 +173,7 @@ func (e *Env) Enabled() (list []*Tenant) {
 	return list
 }
 
-// await returns when all of them are done, or when the server is shutting down.
+// await returns when all channels are closed, or the server is shutting down.
 func (e *Env) await(all []<-chan struct{}) {
 	for _, done := range all {
 		select {
@@ -205,10 +205,10 @@ func (e *Env) PublicText(err error) string {
 	return strings.ReplaceAll(err.Error(), e.Dir+string(filepath.Separator), "")
 }
 
-// ReplicaOptions are the options for the replica of a stream on this server.
-func (e *Env) ReplicaOptions(of *meta.Assignment) replica.Options {
+// ReplicaOptions returns the options for the replica of a stream on this server.
+func (e *Env) ReplicaOptions(a *meta.Assignment) replica.Options {
 	return replica.Options{
-		ID: of.ID, Name: of.Config.Name, Config: of.Config, FS: e.Quota.Files, Dir: catalog.MessagesDir(e.Dir, of.ID), SegmentBytes: e.SegmentBytes,
+		ID: a.ID, Name: a.Config.Name, Config: a.Config, FS: e.Quota.Files, Dir: catalog.MessagesDir(e.Dir, a.ID), SegmentBytes: e.SegmentBytes,
 		Journal: e.Journal, SyncInterval: e.SyncInterval > 0, Tasks: e.Tasks, Writers: e.writers, Log: e.Log,
 	}
 }

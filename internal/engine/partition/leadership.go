@@ -20,7 +20,7 @@ type Group struct {
 	settledAt atomic.Uint64 // the revision of the assignment whose replicas the group has, plus one
 }
 
-// LedLast reports whether this server was the last one to lead the stream before the current or the next leader.
+// LedLast reports whether this server led the stream in the current or the previous term.
 func (g *Group) LedLast() bool {
 	led := g.ledIn.Load()
 	return led > 0 && g.p.Log().Term() <= led+1
@@ -87,8 +87,8 @@ func (g *Group) HandOver() bool {
 // HandOverMax is how long a leader waits for another server to take over.
 const HandOverMax = 2 * time.Second
 
-// ReconcileMembers takes the next step towards giving a group the wanted replicas. This server leads the group. It reports
-// whether there is nothing left to do.
+// ReconcileMembers takes the next step towards the wanted replicas, and reports whether there is nothing left to do.
+// This server must be the leader.
 func (g *Group) ReconcileMembers(want []meta.ReplicaRef) (done bool, err error) {
 	p := g.p
 	log := p.Log()
@@ -116,7 +116,7 @@ func (g *Group) ReconcileMembers(want []meta.ReplicaRef) (done bool, err error) 
 		})
 	case !step.Done():
 		return false, log.Change(peerrpc.ChangeOf(step))
-	case !onlyVote(status.Members.Voters, want): // some are still catching up
+	case !votersMatch(status.Members.Voters, want): // learners are still catching up
 	default:
 		return status.Settled, nil
 	}
@@ -133,8 +133,8 @@ func (g *Group) SetMembersSettled(revision uint64) { g.settledAt.Store(revision 
 // majority may have to wait for them.
 const votesWithin = 10
 
-// onlyVote reports whether the voters are exactly the wanted replicas. Until then, the only copy of the data may be on
+// votersMatch reports whether the voters are exactly the wanted replicas. Until then, the only copy of the data may be on
 // replicas that are leaving.
-func onlyVote(voters []consensus.Node, want []meta.ReplicaRef) bool {
+func votersMatch(voters []consensus.Node, want []meta.ReplicaRef) bool {
 	return len(voters) == len(want) && !slices.ContainsFunc(want, func(c meta.ReplicaRef) bool { return !slices.Contains(voters, c.Number) })
 }

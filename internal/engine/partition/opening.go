@@ -17,7 +17,7 @@ import (
 	"dunlin/internal/proto/jsapi"
 )
 
-func (t *Tenant) newStream(a *meta.Assignment) *Partition {
+func (t *Tenant) newPartition(a *meta.Assignment) *Partition {
 	p := (&Partition{env: t.Env, Tenant: t, ID: a.ID, Name: a.Config.Name}).connectParts()
 	p.assignment.Store(a)
 	p.out.pub = broker.New(t.Account, rand.Uint64())
@@ -28,29 +28,29 @@ func (t *Tenant) newStream(a *meta.Assignment) *Partition {
 // Load opens a partition and applies its log to the end. After an error, the partition is offline. from is nil, except
 // for a stream in memory that has just been restored.
 func (t *Tenant) Load(a *meta.Assignment, from *replica.Restoration) (*Partition, error) {
-	p := t.newStream(a)
-	unsettled, err := p.open(a, from)
+	p := t.newPartition(a)
+	settingsKind, err := p.open(a, from)
 	switch {
-	case err != nil || unsettled == 0 || p.Replicated(): // otherwise the leader does it
-	case unsettled == journal.Control:
-		if err = p.settings.configure(a.Config, unsettled); err != nil {
+	case err != nil || settingsKind == 0 || p.Replicated(): // otherwise the leader does it
+	case settingsKind == journal.Control:
+		if err = p.settings.configure(a.Config, settingsKind); err != nil {
 			p.ask(func() { p.replica.Fence(err) }, func(*jsapi.Error) {})
 		}
 	default:
-		_ = p.settings.configure(a.Config, unsettled) // the next start tries again
+		_ = p.settings.configure(a.Config, settingsKind) // the next start tries again
 	}
 	return p, err
 }
 
-// startupWork is the work that begin has to do once a stream is open.
+// startupWork is what start has to do once a partition is open.
 type startupWork struct {
 	removals bool // messages expired while the stream was closed, or consumers that needed them have ended
-	erasures bool // that a crash has interrupted
+	erasures bool // a crash has interrupted a secure deletion
 	orphans  bool // clients may be subscribed to consumers that have ended
 }
 
-// open opens the replica. If unsettled is not 0, the log needs another command with the settings, of that kind.
-func (p *Partition) open(a *meta.Assignment, from *replica.Restoration) (unsettled journal.Kind, err error) {
+// open opens the replica. Unless settingsKind is 0, the settings have to be proposed again, as an entry of that kind.
+func (p *Partition) open(a *meta.Assignment, from *replica.Restoration) (settingsKind journal.Kind, err error) {
 	p.inbox.active = true // the loop must not run before the replica is open
 	defer p.inbox.returnLoop()
 	var join func(journal.Position, consensus.Members, replica.Owner) (replica.Log, error)
@@ -65,9 +65,9 @@ func (p *Partition) open(a *meta.Assignment, from *replica.Restoration) (unsettl
 	}
 	machine := p.replica.Machine
 	if !bytes.Equal(jsapi.Encode(machine.Config()), jsapi.Encode(a.Config)) { // it is new, or a crash has interrupted an update
-		unsettled = journal.Control
+		settingsKind = journal.Control
 	} else if machine.Outdated() {
-		unsettled = journal.Passing
+		settingsKind = journal.Passing
 	}
 	p.updateUsage()
 	p.checkpointer.lastWork = p.now()
@@ -80,10 +80,10 @@ func (p *Partition) open(a *meta.Assignment, from *replica.Restoration) (unsettl
 			p.startup.orphans = len(l.orphanSubjects) > 0
 		}
 	}
-	return unsettled, nil
+	return settingsKind, nil
 }
 
-// join takes part in the log of a replicated stream. members is empty for as long as they are its founders.
+// join opens the Raft group of a replicated stream. members is empty as long as they are the initial voters.
 func (p *Partition) join(applied journal.Position, members consensus.Members, owner replica.Owner) (replica.Log, error) {
 	a := p.Assignment()
 	mine := a.ReplicaOn(p.env.Net.Self)
@@ -121,8 +121,8 @@ func applyRescue(r *meta.Rescue, saved *consensus.Saved, self consensus.Node) {
 	}
 }
 
-// start does what is due when a stream has been opened. Once the result is closed, all messages that expired while the
-// stream was closed have been removed.
+// start does the startupWork. The result is closed once the messages that expired while the stream was closed are
+// removed.
 func (p *Partition) start() <-chan struct{} {
 	done := make(chan struct{})
 	end := func() { close(done) }

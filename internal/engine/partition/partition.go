@@ -176,7 +176,7 @@ func (p *Partition) declines() bool {
 	return p.ended != nil || p.leader == nil || p.leader.stopping != nil || p.handingOver.Load()
 }
 
-// Wake is called at the time at which the stream wanted to be woken.
+// Wake implements clock.Sleeper.
 func (p *Partition) Wake() {
 	p.inbox.mu.Lock()
 	p.inbox.timerFired = true
@@ -223,5 +223,5 @@ func (p *Partition) inLoop(run func() error) (err error) {
 func (p *Partition) IsIdle() bool {
 	p.inbox.mu.Lock()
 	defer p.inbox.mu.Unlock()
-	return !p.inbox.active && p.replica.State() == replica.Idle // the loop may change the second one
+	return !p.inbox.active && p.replica.State() == replica.Idle // the state is only stable while the loop is not running
 }

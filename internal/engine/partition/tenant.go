@@ -27,20 +27,20 @@ type Tenant struct {
 	Client  *local.Client // publishes advisories; its goroutine executes the account's API calls
 	Closing atomic.Bool   // set when API calls may no longer change anything
 
-	named string // the scope of the account's streams, if clients can reach them by their domain: see jsapi.Scope
+	scope string // the scope of the account's streams, if clients can reach them by their domain: see jsapi.Scope
 
-	mu      sync.RWMutex
-	streams map[string]*Partition
+	mu         sync.RWMutex
+	partitions map[string]*Partition
 }
 
 // NewTenant returns a tenant without partitions. Without limits, the account may have none.
 func (e *Env) NewTenant(acc *account.Account, limits *jsapi.AccountLimits) *Tenant {
 	t := &Tenant{
-		Quota: e.Quota.NewAccount(limits), Env: e, Account: acc, streams: map[string]*Partition{},
+		Quota: e.Quota.NewAccount(limits), Env: e, Account: acc, partitions: map[string]*Partition{},
 		Client: local.New(acc, e.Tasks, "", rand.Uint64()),
 	}
 	if e.HasDomain() {
-		t.named = jsapi.Scope(e.Domain, acc.Name)
+		t.scope = jsapi.Scope(e.Domain, acc.Name)
 	}
 	return t
 }
@@ -51,13 +51,13 @@ func (t *Tenant) Limits() *jsapi.AccountLimits { return t.Quota.Limits() }
 func (t *Tenant) Partition(name []byte) *Partition {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
-	return t.streams[string(name)]
+	return t.partitions[string(name)]
 }
 
 func (t *Tenant) Partitions() []*Partition {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
-	return slices.AppendSeq(make([]*Partition, 0, len(t.streams)), maps.Values(t.streams))
+	return slices.AppendSeq(make([]*Partition, 0, len(t.partitions)), maps.Values(t.partitions))
 }
 
 // Close stops the streams of an account that may no longer have any. Their files stay.
@@ -85,7 +85,7 @@ func (t *Tenant) Close() {
 // Add makes a stream available to clients.
 func (t *Tenant) Add(p *Partition) {
 	t.mu.Lock()
-	t.streams[p.Name] = p
+	t.partitions[p.Name] = p
 	t.mu.Unlock()
 	t.Env.mu.Lock()
 	t.Env.byID[p.ID] = p
@@ -99,7 +99,7 @@ func (t *Tenant) Add(p *Partition) {
 // Forget makes a stream unavailable to clients.
 func (t *Tenant) Forget(p *Partition) {
 	t.mu.Lock()
-	delete(t.streams, p.Name)
+	delete(t.partitions, p.Name)
 	t.mu.Unlock()
 	t.Env.mu.Lock()
 	delete(t.Env.byID, p.ID)

@@ -2,7 +2,7 @@ package partition
 
 import "dunlin/internal/proto/jsapi"
 
-// updateUsage updates the stream's usage.
+// updateUsage reports the partition's size to the quota.
 func (p *Partition) updateUsage() {
 	msgs, bytes := p.replica.Store.Held()
 	p.Tenant.Quota.Count(&p.Usage, p.Assignment().Config, msgs, bytes)
@@ -10,11 +10,11 @@ func (p *Partition) updateUsage() {
 	p.Usage.Consumers.Store(int64(p.replica.Consumers.Count()))
 }
 
-// allowance is how many bytes the stream may have without counting on the other streams of the account to shrink; near is
-// false while the stream is far from that.
-func (p *Partition) allowance() (most uint64, near bool) {
+// allowance is how many bytes the stream may hold, unless the account's other streams shrink. near is false while the
+// stream is far from that limit.
+func (p *Partition) allowance() (limit uint64, near bool) {
 	left, limited := p.Tenant.Quota.Left(p.Assignment().Config)
-	if !limited || left > 2*p.env.BufferedBytes { // more than can be pending
+	if !limited || left > 2*p.env.BufferedBytes { // more than the pending messages can use
 		return 0, false
 	}
 	return uint64(max(0, left+int64(p.Usage.Bytes.Load()))), true
@@ -23,7 +23,7 @@ func (p *Partition) allowance() (most uint64, near bool) {
 // TotalUsage is what the account uses, and what it may use.
 func (t *Tenant) TotalUsage() jsapi.Tier { return t.UsageOf("") }
 
-// UsageOf is usage for the streams of one tier.
+// UsageOf is TotalUsage for the streams of one tier.
 func (t *Tenant) UsageOf(tier string) (u jsapi.Tier) {
 	for _, p := range t.Partitions() {
 		if tier != "" && jsapi.TierOf(p.Assignment().Config.Replicas) != tier {

@@ -6,14 +6,14 @@ import (
 	"dunlin/internal/engine/journal"
 )
 
-// Members connects an engine with those of other servers, so that they decide about streams together.
+// Members connects an engine with those of the other servers in its meta group.
 type Members struct {
-	// InitialVoters are the servers that begin together. If there are none, servers find each other: see Expect.
+	// InitialVoters are the servers that bootstrap the meta group. Without them, servers find each other: see Expect.
 	InitialVoters []consensus.Node
 	// Node is the number of this server; 0: a random one is used, and kept on the disk.
 	Node consensus.Node
-	// Expect is how many servers the configuration names, including this one. Most of them have to be up before they
-	// begin.
+	// Expect is how many servers the configuration names, including this one. A majority has to be up for the
+	// bootstrap.
 	Expect func() int
 	// Clusters is how many clusters the configuration names, including this one. If the others already have streams,
 	// this one joins them. nil: one.
@@ -30,23 +30,23 @@ type Members struct {
 	Leaving func() bool
 	// Tags are the tags of this server, for the placement of streams.
 	Tags []string
-	// UniqueTag is the prefix of tags that no two replicas of a stream may share; "": they may.
+	// UniqueTag is the prefix of tags that no two replicas of a stream may share; "" for no such rule.
 	UniqueTag string
 	// Cluster is the name of the cluster.
 	Cluster func() string
 }
 
-// Peer is another server that decides about streams together with this one, as it describes itself.
+// Peer is another server with streams, as it describes itself.
 type Peer struct {
 	Node    consensus.Node
 	ID      string // as in INFO
 	Name    string
 	Cluster string
 	Tags    []string
-	Meta    journal.ID // the group that it belongs to, 0 if none yet
-	Version int        // the newest kind of orders that it understands, see Version
+	Meta    journal.ID // its meta group; 0 if it has none yet
+	Version int        // the latest meta.Version that it supports
 	Streams int        // how many streams it has
-	Leaving bool       // it is about to end, and no longer leads anything
+	Leaving bool       // it is shutting down, and no longer leads anything
 
 	// Capacity and MemoryCapacity are how much streams may reserve there in total, in files and in memory. Earlier
 	// versions report 0.

@@ -12,15 +12,15 @@ import (
 	"dunlin/internal/engine/transfer"
 )
 
-// The first byte of a frame between servers is its type.
+// The first byte of a frame between servers is its kind.
 const (
 	frameRaft      = consensus.FrameKind
 	FrameCommand   = 2 // for the meta group's leader
 	FrameBootstrap = 3
 	FrameInvite    = 4
-	frameSnapshot  = 5 // a part of a copied state, or an answer to one
-	FrameRepair    = 6 // a replica is damaged, and needs a copy
-	// questions between servers about streams, and their answers
+	frameSnapshot  = 5 // a part of a snapshot, or a response to one
+	FrameRepair    = 6 // a replica is damaged, and needs a snapshot
+	// Calls: see Ask and Serve.
 	frameRequest  = 10
 	frameResponse = 11
 	FrameAudit    = 12
