@@ -21,8 +21,8 @@ import (
 // A server removes a stream's files only when a command in the roster has deleted or moved its replica. Any other stream
 // that conflicts with the roster is set aside: it keeps its files, and is served again once the conflict has ended.
 
-// enterMax is how long a stream of this server may be missing from the roster before that is reported.
-const enterMax = 10 * time.Second
+// registerWarnAfter is how long a stream of this server may be missing from the roster before that is reported.
+const registerWarnAfter = 10 * time.Second
 
 // registerOwn adds the streams that this server had before it belonged to the group to the roster. A stream is set aside
 // if another one has its number, name or subjects.
@@ -91,7 +91,7 @@ func (rc *reconciler) renumber(have *meta.Assignment) error {
 	if have.InitialVoters != nil {
 		config.Storage = jsapi.FileStorage // without a group, a stream in memory would not read its files
 	}
-	next := &meta.Assignment{ID: rc.ownNumber(have), Account: have.Account, Created: have.Created, Config: &config, Aside: "it is a second copy"}
+	next := &meta.Assignment{ID: rc.renumberedID(have), Account: have.Account, Created: have.Created, Config: &config, Aside: "it is a second copy"}
 	err := rc.moveFiles(have, next.ID)
 	if err == nil && rc.catalog.Get(next.ID) == nil {
 		err = rc.catalog.Put(next)
@@ -108,8 +108,8 @@ func (rc *reconciler) renumber(have *meta.Assignment) error {
 	return nil
 }
 
-// ownNumber is the number that renumber gives to a stream. It is the same for every attempt, and differs between copies.
-func (rc *reconciler) ownNumber(have *meta.Assignment) journal.ID {
+// renumberedID is the number that renumber gives to a stream. It is the same for every attempt, and differs between copies.
+func (rc *reconciler) renumberedID(have *meta.Assignment) journal.ID {
 	h, mine := fnv.New64a(), meta.ReplicaRef{Server: rc.env.Net.Self}
 	if listed := have.ReplicaOn(mine.Server); listed != nil {
 		mine = *listed

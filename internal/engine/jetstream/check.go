@@ -49,12 +49,12 @@ func (c *Checked) Damaged() bool {
 	return len(c.Journal) > 0 || slices.ContainsFunc(c.Streams, func(s CheckedStream) bool { return len(s.Damage) > 0 })
 }
 
-// nobody owns groups of the journal that are only being checked.
-type nobody struct{}
+// nopOwner owns groups of the journal that are only being checked.
+type nopOwner struct{}
 
-func (nobody) Committed(journal.Position, []byte) {}
+func (nopOwner) Committed(journal.Position, []byte) {}
 
-func (nobody) Failed(error) {}
+func (nopOwner) Failed(error) {}
 
 // Check reads the folder of a server that is not running, with all messages, and verifies the checksums. It calls
 // progress with the number of message bytes read so far, and the total. It changes nothing unless repair is set: then
@@ -87,11 +87,11 @@ func Check(ctx context.Context, fsys disk.FS, dir string, keys vault.Keys, repai
 	for _, d := range report.Damage {
 		c.result.Journal = append(c.result.Journal, d.String())
 	}
-	entries, err := catalog.Open(c.fs, dir, j)
+	cat, err := catalog.Open(c.fs, dir, j)
 	if err != nil {
 		return nil, err
 	}
-	if err := c.streams(ctx, entries); err != nil {
+	if err := c.checkStreams(ctx, cat); err != nil {
 		return nil, err
 	}
 	needed := func(s CheckedStream) bool { return len(s.Damage) > 0 || s.Replicas > 1 }
@@ -111,8 +111,8 @@ type checker struct {
 	all      int64
 }
 
-func (c *checker) streams(ctx context.Context, entries *catalog.Catalog) error {
-	list := entries.Select(func(a *meta.Assignment) bool { return !a.Deleted && a.Config.Storage == jsapi.FileStorage })
+func (c *checker) checkStreams(ctx context.Context, cat *catalog.Catalog) error {
+	list := cat.Select(func(a *meta.Assignment) bool { return !a.Deleted && a.Config.Storage == jsapi.FileStorage })
 	for _, a := range list {
 		files, _ := c.fs.List(catalog.MessagesDir(c.dir, a.ID)) // opening the stream reports the problem
 		for _, f := range files {
@@ -123,7 +123,7 @@ func (c *checker) streams(ctx context.Context, entries *catalog.Catalog) error {
 		return cmp.Or(cmp.Compare(a.Account, b.Account), cmp.Compare(a.Config.Name, b.Config.Name))
 	})
 	for _, e := range list {
-		s, err := c.stream(ctx, e)
+		s, err := c.checkStream(ctx, e)
 		if err == nil && len(s.Damage) > 0 && s.Replicas == 1 && c.real != nil {
 			s, err = c.repair(ctx, e, s)
 		}
@@ -157,18 +157,18 @@ func (c *checker) repair(ctx context.Context, a *meta.Assignment, found CheckedS
 		return found, nil
 	}
 	c.fs = disk.Overlay(c.real)
-	now, err := c.stream(ctx, a)
+	now, err := c.checkStream(ctx, a)
 	for _, l := range done.Losses {
-		now.Repaired = append(now.Repaired, lost(&l))
+		now.Repaired = append(now.Repaired, describeLoss(&l))
 	}
 	if g := done.Gap; g != nil {
-		now.Repaired = append(now.Repaired, missing(g))
+		now.Repaired = append(now.Repaired, describeGap(g))
 	}
 	return now, err
 }
 
-// missing describes the loss caused by a damaged journal.
-func missing(g *replica.Gap) string {
+// describeGap describes the loss caused by a damaged journal.
+func describeGap(g *replica.Gap) string {
 	text := fmt.Sprintf("the journal lacks the changes %d to %d; %d of their messages were found in segments", g.From, g.To, g.Found)
 	if g.Exact {
 		return text + fmt.Sprintf(", %d are lost, and their deletions and acknowledgements are forgotten", g.Lost)
@@ -176,8 +176,8 @@ func missing(g *replica.Gap) string {
 	return text + fmt.Sprintf(", others may be lost. %d later messages have new sequences, and deletions and acknowledgements since then are forgotten", g.Later)
 }
 
-// lost describes what a repair could not recover from a segment.
-func lost(l *store.Loss) string {
+// describeLoss describes what a repair could not recover from a segment.
+func describeLoss(l *store.Loss) string {
 	file, damage := "", (*store.DamageError)(nil)
 	if errors.As(l.Err, &damage) {
 		file = damage.File
@@ -191,7 +191,7 @@ func lost(l *store.Loss) string {
 	return fmt.Sprintf("%d of the messages %d to %d are lost; they were damaged in %s", l.Msgs, l.First, l.Last, file)
 }
 
-func (c *checker) stream(ctx context.Context, a *meta.Assignment) (CheckedStream, error) {
+func (c *checker) checkStream(ctx context.Context, a *meta.Assignment) (CheckedStream, error) {
 	found := CheckedStream{Account: a.Account, Name: a.Config.Name, ID: fmt.Sprintf("%016x", uint64(a.ID)), Replicas: max(1, len(a.Replicas))}
 	st, saved, err := store.Open(store.Options{FS: c.fs, Dir: catalog.MessagesDir(c.dir, a.ID)})
 	if err != nil {
@@ -210,7 +210,7 @@ func (c *checker) stream(ctx context.Context, a *meta.Assignment) (CheckedStream
 		}
 	}
 	if a.InitialVoters == nil { // otherwise, other servers may have what is missing
-		if g, err := c.journal.Join(a.ID, journal.Position{Index: saved.Applied}, nobody{}, false); err != nil {
+		if g, err := c.journal.Join(a.ID, journal.Position{Index: saved.Applied}, nopOwner{}, false); err != nil {
 			found.Damage = append(found.Damage, err.Error())
 		} else {
 			g.Leave()

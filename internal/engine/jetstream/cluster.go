@@ -33,7 +33,7 @@ func (e *Engine) joinCluster() error {
 	e.member = m
 	e.env.Join(n, m)
 	e.api.Join(m)
-	peerrpc.Serve(n, "behind", e.behind)
+	peerrpc.Serve(n, "behind", e.answerBehind)
 	stored := &storedExchange{env: e.env, sent: map[consensus.Node]storedReport{}, received: map[consensus.Node]storedReport{}}
 	peerrpc.Serve(n, "stored", stored.receive)
 	e.tasks.Go("stored bytes", stored.run)

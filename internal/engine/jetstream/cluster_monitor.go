@@ -53,8 +53,8 @@ type behindCall[T any] struct {
 	Behind T `json:"behind,omitempty"`
 }
 
-// behind lists the streams that this server leads, and whose replica on the given server is not current.
-func (e *Engine) behind(server consensus.Node, _ *behindCall[bool]) (list behindCall[[]string]) {
+// answerBehind lists the streams that this server leads, and whose replica on the given server is not current.
+func (e *Engine) answerBehind(server consensus.Node, _ *behindCall[bool]) (list behindCall[[]string]) {
 	for _, t := range e.env.Enabled() {
 		for _, p := range t.Partitions() {
 			log := p.Log()
@@ -72,8 +72,8 @@ func (e *Engine) behind(server consensus.Node, _ *behindCall[bool]) (list behind
 	return list
 }
 
-// healthMax is how long other servers may take to report what this one is missing.
-const healthMax = time.Second
+// healthTimeout is how long other servers may take to report what this one is missing.
+const healthTimeout = time.Second
 
 // ClusterHealth looks for replicas on this server that are missing or not current. If there are none, the next server
 // may be restarted. With metaOnly, it only checks the meta group. Where nats-server has a text, this is the same.
@@ -91,7 +91,7 @@ func (e *Engine) ClusterHealth(metaOnly bool) *sysapi.HealthFault {
 	if g == nil || g.Log().Leader() == 0 {
 		return fault("JetStream has not established contact with a meta leader")
 	}
-	ctx, cancel := context.WithTimeout(e.tasks.Context(), healthMax)
+	ctx, cancel := context.WithTimeout(e.tasks.Context(), healthTimeout)
 	defer cancel()
 	if !g.CaughtUp(ctx) {
 		return fault("JetStream is not current with the meta leader")

@@ -64,9 +64,9 @@ type Options struct {
 // longLock is a lock that may be held for a long time, while files are being opened.
 type longLock chan struct{}
 
-func (t longLock) Lock() { t <- struct{}{} }
+func (l longLock) Lock() { l <- struct{}{} }
 
-func (t longLock) Unlock() { <-t }
+func (l longLock) Unlock() { <-l }
 
 // Engine manages the streams of a server.
 type Engine struct {

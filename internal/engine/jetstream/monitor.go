@@ -98,16 +98,16 @@ func (e *Engine) Jsz(q *sysapi.JszQuery, into *sysapi.Jsz) {
 	}
 	into.DiskFree, into.DiskSize = e.env.Quota.Disk.Space()
 	left := cmp.Or(q.MaxStreams, math.MaxInt)
-	for _, t := range choose(all, q) {
+	for _, t := range selectAccounts(all, q) {
 		a := e.accountDetail(t, q, left)
 		into.AccountDetails = append(into.AccountDetails, a)
 		left -= len(a.Streams)
 	}
 }
 
-// choose returns the accounts whose details were requested. An account that does not exist changes nothing, as with
+// selectAccounts returns the accounts whose details were requested. An account that does not exist changes nothing, as with
 // nats-server.
-func choose(all []*partition.Tenant, q *sysapi.JszQuery) []*partition.Tenant {
+func selectAccounts(all []*partition.Tenant, q *sysapi.JszQuery) []*partition.Tenant {
 	if i := slices.IndexFunc(all, func(t *partition.Tenant) bool { return t.Account.Name == q.Account }); i >= 0 {
 		return all[i : i+1]
 	}
@@ -119,7 +119,7 @@ func choose(all []*partition.Tenant, q *sysapi.JszQuery) []*partition.Tenant {
 }
 
 // accountDetail describes an account, and at most the given number of its streams.
-func (e *Engine) accountDetail(t *partition.Tenant, q *sysapi.JszQuery, most int) *sysapi.JszAccount {
+func (e *Engine) accountDetail(t *partition.Tenant, q *sysapi.JszQuery, limit int) *sysapi.JszAccount {
 	u := t.TotalUsage()
 	a := &sysapi.JszAccount{Name: t.Account.Name, ID: t.Account.Name, JetStreamStats: sysapi.JetStreamStats{
 		Memory: u.Memory, Storage: u.Storage,
@@ -133,13 +133,13 @@ func (e *Engine) accountDetail(t *partition.Tenant, q *sysapi.JszQuery, most int
 	list := t.Partitions()
 	slices.SortFunc(list, func(a, b *partition.Partition) int { return strings.Compare(a.Name, b.Name) })
 	for _, p := range list {
-		if len(a.Streams) >= most {
+		if len(a.Streams) >= limit {
 			break
 		}
 		if q.Led && !p.IsLeader() {
 			continue
 		}
-		d := part(p.Detail(), q)
+		d := filterDetail(p.Detail(), q)
 		d.Refused = p.Refused()
 		if c := p.ClusterInfo(); c != nil { // it can change while the stream is idle
 			d.Cluster = c
@@ -155,8 +155,8 @@ func (e *Engine) accountDetail(t *partition.Tenant, q *sysapi.JszQuery, most int
 	return a
 }
 
-// part returns the requested part of a stream's details, which it does not change.
-func part(whole *sysapi.JszStream, q *sysapi.JszQuery) *sysapi.JszStream {
+// filterDetail returns the requested part of a stream's details, which it does not change.
+func filterDetail(whole *sysapi.JszStream, q *sysapi.JszQuery) *sysapi.JszStream {
 	d := *whole
 	if !q.Conf {
 		d.Config = nil

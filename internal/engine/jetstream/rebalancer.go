@@ -46,13 +46,13 @@ func (rb *rebalancer) run(ctx context.Context) {
 			}
 		}
 		rb.since = since
-		maps.DeleteFunc(rb.transfers, func(_ *partition.Partition, t leaderTransfer) bool { return time.Since(t.at) > returnedMax })
+		maps.DeleteFunc(rb.transfers, func(_ *partition.Partition, t leaderTransfer) bool { return time.Since(t.at) > transferBackoff })
 		rb.transferLeaders()
 	}
 }
 
-// ready reports whether a server has been up for long enough to get streams.
-func (rb *rebalancer) ready(node consensus.Node) bool {
+// isReady reports whether a server has been up for long enough to get streams.
+func (rb *rebalancer) isReady(node consensus.Node) bool {
 	since, up := rb.since[node]
 	return up && time.Since(since) >= leadMin
 }
@@ -75,8 +75,8 @@ type leaderTransfer struct {
 	at time.Time
 }
 
-// returnedMax is for how long a stream stays that was handed over and has come back.
-const returnedMax = 10 * time.Minute
+// transferBackoff is for how long a stream stays that was handed over and has come back.
+const transferBackoff = 10 * time.Minute
 
 // transferLeaders hands over some streams to each server that leads fewer of the streams that it shares with this one.
 func (rb *rebalancer) transferLeaders() {
@@ -102,7 +102,7 @@ func (rb *rebalancer) transferLeaders() {
 	given := map[*partition.Partition]bool{}
 	for node, list := range own {
 		n := placement.Excess(len(list), theirs[node])
-		if n == 0 || !rb.ready(node) {
+		if n == 0 || !rb.isReady(node) {
 			continue
 		}
 		// Idle streams come first: clients will not notice.

@@ -38,10 +38,10 @@ const (
 	rescueAfter = 5 * time.Second // a server that was removed may be restarting, and still have the stream
 )
 
-// convert prepares a stream whose log is the journal for a group of servers, and closes it. The group begins with the
+// convertToGroup prepares a stream whose log is the journal for a group of servers, and closes it. The group begins with the
 // stream's files and an empty log. So the catalog gets the next entry only when the files are complete, and the stream
 // accepts nothing in between. After an error, the stream continues as it was. The caller holds changing.
-func (rc *reconciler) convert(have, next *meta.Assignment) error {
+func (rc *reconciler) convertToGroup(have, next *meta.Assignment) error {
 	err := rc.closeAfter(have, func(r *replica.Replica) error {
 		if err := r.Flush(); err != nil {
 			return err
@@ -73,7 +73,7 @@ func (rc *reconciler) adviseLeader(g *metagroup.Group, advised uint64) uint64 {
 // reconcileMembers changes the members of the groups that this server leads, if the roster wants different ones.
 func (rc *reconciler) reconcileMembers(ctx context.Context, g *metagroup.Group) {
 	changing := rc.env.Select(func(p *partition.Partition) bool { return p.IsLeader() && p.Replicated() && !p.Group.MembersSettled() })
-	silent := false // most servers cannot be reached
+	noQuorum := false // most servers cannot be reached
 	for _, p := range changing {
 		a := p.Assignment()
 		done, err := p.Group.ReconcileMembers(a.Replicas)
@@ -81,11 +81,11 @@ func (rc *reconciler) reconcileMembers(ctx context.Context, g *metagroup.Group) 
 			continue // it is tried again soon
 		}
 		if len(a.Leaving) > 0 || a.Move != nil {
-			if silent { // the others would only have to wait, too
+			if noQuorum { // the others would only have to wait, too
 				continue
 			}
 			if err := g.Propose(ctx, &meta.Command{Settled: &meta.Settled{Stream: a.ID, Revision: a.Revision}}); err != nil {
-				silent = errors.Is(err, metagroup.ErrNoQuorum)
+				noQuorum = errors.Is(err, metagroup.ErrNoQuorum)
 				continue
 			}
 		}
@@ -125,8 +125,8 @@ func (rc *reconciler) reconcile(g *metagroup.Group, id journal.ID) (removed []co
 		return nil, nil // this server has seen something newer, before it was restarted
 	}
 	mine := want.ReplicaOn(self)
-	survives := have != nil && want.ContinuesFrom(have, self)
-	if have != nil && !survives && (want.Deleted || mine == nil || have.ReplicaOn(self) != nil && *have.ReplicaOn(self) != *mine) {
+	rescued := have != nil && want.ContinuesFrom(have, self)
+	if have != nil && !rescued && (want.Deleted || mine == nil || have.ReplicaOn(self) != nil && *have.ReplicaOn(self) != *mine) {
 		if err := rc.removeLocal(have); err != nil {
 			return nil, err
 		}
@@ -139,30 +139,30 @@ func (rc *reconciler) reconcile(g *metagroup.Group, id journal.ID) (removed []co
 	if have != nil && have.SameRevision(want) && rc.unopened[id] == nil {
 		return removed, nil
 	}
-	if err := rc.record(g, have, want, survives); err != nil || want.Aside != "" {
+	if err := rc.recordAssignment(g, have, want, rescued); err != nil || want.Aside != "" {
 		return removed, err
 	}
-	return removed, rc.serveEntry(g, have, want, survives)
+	return removed, rc.serveStream(g, have, want, rescued)
 }
 
-// record writes a stream's new entry to the catalog. If the stream must be opened in another way, it is closed.
-func (rc *reconciler) record(g *metagroup.Group, have, want *meta.Assignment, survives bool) error {
+// recordAssignment writes a stream's new entry to the catalog. If the stream must be opened in another way, it is closed.
+func (rc *reconciler) recordAssignment(g *metagroup.Group, have, want *meta.Assignment, rescued bool) error {
 	if have != nil && !have.Deleted && have.InitialVoters == nil && want.InitialVoters != nil {
-		if err := rc.convert(have, g.Stamp(*want)); err != nil || want.Aside == "" {
+		if err := rc.convertToGroup(have, g.Stamp(*want)); err != nil || want.Aside == "" {
 			return err
 		}
 	}
 	if want.Aside != "" {
 		return rc.setAside(want)
 	}
-	if survives {
+	if rescued {
 		rc.closeStream(want.ID) // its replica gets another number
 	}
 	return rc.catalog.Put(g.Stamp(*want))
 }
 
-// serveEntry opens a stream that the catalog lists, or passes the entry to the stream if that is open.
-func (rc *reconciler) serveEntry(g *metagroup.Group, have, want *meta.Assignment, survives bool) error {
+// serveStream opens a stream that the catalog lists, or passes the entry to the stream if that is open.
+func (rc *reconciler) serveStream(g *metagroup.Group, have, want *meta.Assignment, rescued bool) error {
 	t := rc.env.Tenant(want.Account)
 	if t == nil || t.Limits() == nil {
 		return nil
@@ -193,7 +193,7 @@ func (rc *reconciler) serveEntry(g *metagroup.Group, have, want *meta.Assignment
 		return fmt.Errorf("stream %q of account %q is offline: %w", want.Config.Name, want.Account, err)
 	}
 	t.RestartSources(p.Name)
-	if survives {
+	if rescued {
 		rc.tasks.Go("what is left", p.Group.LogRescue)
 	}
 	begins := want.Revision == 0 || have != nil && have.InitialVoters == nil // the group
@@ -270,7 +270,7 @@ func (rc *reconciler) maintain(ctx context.Context, g *metagroup.Group) {
 		rc.env.WatchLeaders()
 		if err := rc.registerOwn(ctx, g); err == nil {
 			unknown = time.Now()
-		} else if ctx.Err() == nil && time.Since(unknown) > enterMax {
+		} else if ctx.Err() == nil && time.Since(unknown) > registerWarnAfter {
 			unknown = time.Now()
 			rc.log.Warn(fmt.Sprintf("The other servers do not know yet which streams this one has: %v", err))
 		}

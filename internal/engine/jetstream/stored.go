@@ -16,8 +16,8 @@ import (
 
 const (
 	exchangeEvery = 250 * time.Millisecond // how often changes are sent, and reports are added up
-	reportAgain   = 2 * time.Second        // how often an unchanged report is repeated, because it may have been lost
-	reportValid   = 3 * reportAgain
+	reportEvery   = 2 * time.Second        // how often an unchanged report is repeated, because it may have been lost
+	reportValid   = 3 * reportEvery
 )
 
 // storedExchange makes an account's stored bytes count on every server. A server knows the size of its own replicas.
@@ -57,7 +57,7 @@ func (x *storedExchange) run(ctx context.Context) {
 func (x *storedExchange) send(tenants []*partition.Tenant, others []consensus.Node) {
 	own := map[string][]*partition.Partition{}
 	for _, t := range tenants {
-		own[t.Account.Name] = slices.DeleteFunc(t.Partitions(), func(p *partition.Partition) bool { return !x.reports(p.Assignment(), others) })
+		own[t.Account.Name] = slices.DeleteFunc(t.Partitions(), func(p *partition.Partition) bool { return !x.isReporter(p.Assignment(), others) })
 	}
 	for _, to := range others {
 		r := storedReport{map[string]quota.Stored{}, time.Now()}
@@ -70,16 +70,16 @@ func (x *storedExchange) send(tenants []*partition.Tenant, others []consensus.No
 				}
 			}
 		}
-		if last := x.sent[to]; !maps.Equal(r.Accounts, last.Accounts) || len(r.Accounts) > 0 && r.at.Sub(last.at) >= reportAgain {
+		if last := x.sent[to]; !maps.Equal(r.Accounts, last.Accounts) || len(r.Accounts) > 0 && r.at.Sub(last.at) >= reportEvery {
 			x.sent[to] = r
 			x.env.Net.Tell(to, r)
 		}
 	}
 }
 
-// reports reports whether this server has the first complete replica of a stream among those that are up. Unlike the
+// isReporter reports whether this server has the first complete replica of a stream among those that are up. Unlike the
 // leader, that one hardly ever changes, so a stream is not counted twice during an election.
-func (x *storedExchange) reports(a *meta.Assignment, others []consensus.Node) bool {
+func (x *storedExchange) isReporter(a *meta.Assignment, others []consensus.Node) bool {
 	replicas := a.Replicas
 	if a.Move != nil {
 		replicas = slices.Concat(a.Move.From, replicas)

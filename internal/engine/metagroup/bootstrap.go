@@ -62,31 +62,31 @@ type invitation struct {
 // bootstrap makes this server belong to a meta group: one that it is invited to, or one that it begins with others of its
 // cluster. The server with the smallest number begins it, once most of the servers in the configuration are up.
 func (m *Member) bootstrap(ctx context.Context) {
-	alone := 0 // how often this server has waited for others, although there were enough
-	patience := bootstrapWaitMin
-	for look := time.NewTicker(pollEvery); m.Group() == nil; {
+	polls := 0 // how often this server has waited for others, although there were enough
+	timeout := bootstrapWaitMin
+	for ticker := time.NewTicker(pollEvery); m.Group() == nil; {
 		select {
 		case <-ctx.Done():
-			look.Stop()
+			ticker.Stop()
 			return
-		case <-look.C:
+		case <-ticker.C:
 		}
-		expect, all, cluster := m.net.Expect(), m.present(), m.Describe().Cluster
-		there := slices.DeleteFunc(slices.Clone(all), func(p peerrpc.Peer) bool { return p.Cluster != cluster })
-		if to := m.awaited(); to != 0 && !slices.ContainsFunc(there, func(p peerrpc.Peer) bool { return p.Node == to }) {
+		expect, all, cluster := m.net.Expect(), m.liveServers(), m.Describe().Cluster
+		local := slices.DeleteFunc(slices.Clone(all), func(p peerrpc.Peer) bool { return p.Cluster != cluster })
+		if to := m.promisedTo(); to != 0 && !slices.ContainsFunc(local, func(p peerrpc.Peer) bool { return p.Node == to }) {
 			m.warnOnce(to, fmt.Sprintf("Streams wait for server %x, which was about to begin to keep them with this one and is gone. If it never comes back, stop this server and remove %s", uint64(to), m.identityPath()))
 		}
 		switch {
 		case slices.ContainsFunc(all, func(p peerrpc.Peer) bool { return p.Meta != 0 }): // the group's leader will invite this server
-		case len(there) <= expect/2 || there[0].Node != m.net.Self:
-			alone = 0
-		case len(there) < expect && alone < 10, m.expectsInvitation(all) && alone < 20: // others may be about to start
-			alone++
+		case len(local) <= expect/2 || local[0].Node != m.net.Self:
+			polls = 0
+		case len(local) < expect && polls < 10, m.expectsInvitation(all) && polls < 20: // others may be about to start
+			polls++
 		default:
-			if err := m.startGroup(ctx, there, patience); err != nil && !errors.Is(err, journal.ErrClosed) { // otherwise the server is shutting down
+			if err := m.startGroup(ctx, local, timeout); err != nil && !errors.Is(err, journal.ErrClosed) { // otherwise the server is shutting down
 				m.Log.Error(fmt.Sprintf("Could not start sharing streams with the other servers; will try again: %v", err))
 			}
-			patience = min(2*patience, bootstrapWaitMax)
+			timeout = min(2*timeout, bootstrapWaitMax)
 		}
 	}
 }
@@ -104,51 +104,51 @@ func (m *Member) expectsInvitation(all []peerrpc.Peer) bool {
 }
 
 // startGroup starts a meta group with the servers that are up, if all of them agree in time.
-func (m *Member) startGroup(ctx context.Context, there []peerrpc.Peer, patience time.Duration) error {
+func (m *Member) startGroup(ctx context.Context, local []peerrpc.Peer, timeout time.Duration) error {
 	group := journal.ID(RandomNode())
 	if ok, err := m.promise(promise{m.net.Self, group}); !ok || err != nil {
 		return err
 	}
-	agreed := make(chan consensus.Node, len(there))
+	agreed := make(chan consensus.Node, len(local))
 	m.mu.Lock()
 	m.starting, m.agreed = group, agreed
 	m.mu.Unlock()
-	say := func(step step) {
-		for _, p := range there {
+	broadcast := func(step step) {
+		for _, p := range local {
 			if p.Node != m.net.Self {
 				m.net.SendJSON(p.Node, peerrpc.FrameBootstrap, &bootstrapMsg{From: m.net.Self, Group: group, Step: step})
 			}
 		}
 	}
-	say(stepAsk)
-	founders := []consensus.Node{m.net.Self}
-	wait, cancel := context.WithTimeout(ctx, patience)
+	broadcast(stepAsk)
+	voters := []consensus.Node{m.net.Self}
+	wait, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	for len(founders) < len(there) && wait.Err() == nil {
+	for len(voters) < len(local) && wait.Err() == nil {
 		select {
 		case node := <-agreed:
-			if !slices.Contains(founders, node) {
-				founders = append(founders, node)
+			if !slices.Contains(voters, node) {
+				voters = append(voters, node)
 			}
 		case <-wait.Done():
 		}
 	}
 	m.joining.Lock()
-	if len(founders) == len(there) && m.Group() == nil {
+	if len(voters) == len(local) && m.Group() == nil {
 		defer m.joining.Unlock()
-		slices.Sort(founders)
-		return m.joinGroup(&identity{Node: m.net.Self, Meta: group, InitialVoters: founders})
+		slices.Sort(voters)
+		return m.joinGroup(&identity{Node: m.net.Self, Meta: group, InitialVoters: voters})
 	}
 	m.joining.Unlock()
 	m.mu.Lock() // a server has gone, or has given its promise to another one; gather tries again
 	m.starting = 0
 	m.mu.Unlock()
-	say(stepAbort)
-	return m.release(promise{m.net.Self, group})
+	broadcast(stepAbort)
+	return m.releasePromise(promise{m.net.Self, group})
 }
 
-// awaited is the server that has this one's promise, 0 if there is none.
-func (m *Member) awaited() consensus.Node {
+// promisedTo is the server that has this one's promise, 0 if there is none.
+func (m *Member) promisedTo() consensus.Node {
 	m.joining.Lock()
 	defer m.joining.Unlock()
 	return m.promised.To
@@ -173,8 +173,8 @@ func (m *Member) promise(p promise) (bool, error) {
 	return true, m.saveIdentity(&identity{Node: m.net.Self, Promised: p})
 }
 
-// release ends a promise.
-func (m *Member) release(p promise) error {
+// releasePromise ends a promise.
+func (m *Member) releasePromise(p promise) error {
 	m.joining.Lock()
 	defer m.joining.Unlock()
 	if m.Group() != nil || m.promised != p {
@@ -214,7 +214,7 @@ func (m *Member) receiveBootstrap(body []byte) error {
 			answer(stepAbort)
 		}
 	case stepAbort:
-		return m.release(promise{p.From, p.Group})
+		return m.releasePromise(promise{p.From, p.Group})
 	}
 	return nil
 }

@@ -31,7 +31,7 @@ type Group struct {
 	tasks         *task.Group // of this group
 	ID            journal.ID
 	initialVoters []consensus.Node
-	left          []journal.ID // groups that the server belonged to before
+	formerGroups  []journal.ID // groups that the server belonged to before
 	leaving       atomic.Bool  // the server is about to belong to another group
 	log           *consensus.Log
 	leads         atomic.Bool
@@ -63,7 +63,7 @@ type Group struct {
 // openGroup makes this server take part in the meta group. Decisions from the time when it was away arrive later.
 func openGroup(m *Member, id *identity) (*Group, error) {
 	g := &Group{
-		member: m, net: m.net, tasks: m.Tasks.Child("meta"), ID: id.Meta, initialVoters: id.InitialVoters, left: id.Left, members: consensus.Members{Voters: id.InitialVoters}, state: meta.NewState(),
+		member: m, net: m.net, tasks: m.Tasks.Child("meta"), ID: id.Meta, initialVoters: id.InitialVoters, formerGroups: id.Left, members: consensus.Members{Voters: id.InitialVoters}, state: meta.NewState(),
 		waiting: map[uint64]chan error{}, dirty: map[journal.ID]bool{}, wake: make(chan struct{}, 1),
 	}
 	g.Placer.g, g.merger.g = g, g
@@ -73,11 +73,11 @@ func openGroup(m *Member, id *identity) (*Group, error) {
 		return nil, err
 	}
 	g.reconciledTo = m.Catalog.LastMetaIndex(g.Wrote)
-	return g, g.join()
+	return g, g.openLog()
 }
 
-// end stops this server from taking part: the group has become part of another one.
-func (g *Group) end() {
+// leave stops this server from taking part: the group has become part of another one.
+func (g *Group) leave() {
 	g.saving.Lock()
 	g.replaced = true
 	g.saving.Unlock()
@@ -96,8 +96,8 @@ func (g *Group) IsLeader() bool { return g.leads.Load() }
 // LedSince is when this server last became or ceased to be the meta leader, as a Unix time in ns.
 func (g *Group) LedSince() int64 { return g.ledSince.Load() }
 
-// join takes part in the log, from the position that was applied.
-func (g *Group) join() error {
+// openLog takes part in the log, from the position that was applied.
+func (g *Group) openLog() error {
 	log, err := g.net.Groups.Open(g.ID, consensus.Saved{Self: g.net.Self, Members: g.members, Applied: g.at}, g)
 	if err != nil {
 		return fmt.Errorf("the list of servers and streams: %w", err)
@@ -194,13 +194,13 @@ const ReconcileRetry = 10 * time.Second
 
 // reconcile makes the streams of this server match the roster, whenever that has changed.
 func (g *Group) reconcile(ctx context.Context) {
-	again := time.NewTimer(0) // for what has failed, for example because the disk was full
-	defer again.Stop()
+	retry := time.NewTimer(0) // for what has failed, for example because the disk was full
+	defer retry.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-again.C:
+		case <-retry.C:
 		case <-g.wake:
 		}
 		g.mu.Lock()
@@ -208,10 +208,10 @@ func (g *Group) reconcile(ctx context.Context) {
 			g.mu.Unlock()
 			continue
 		}
-		touched := g.dirty
+		dirty := g.dirty
 		g.dirty = map[journal.ID]bool{}
 		g.mu.Unlock()
-		for id := range touched {
+		for id := range dirty {
 			if err := g.member.Host.Reconcile(ctx, g, id); err != nil && ctx.Err() == nil && !errors.Is(err, journal.ErrClosed) {
 				if !errors.Is(err, meta.ErrMerging) && !errors.Is(err, ErrNoQuorum) { // otherwise, only the other servers do not know yet
 					g.member.Log.Error(err.Error())
@@ -219,7 +219,7 @@ func (g *Group) reconcile(ctx context.Context) {
 				g.mu.Lock()
 				g.dirty[id] = true
 				g.mu.Unlock()
-				again.Reset(ReconcileRetry)
+				retry.Reset(ReconcileRetry)
 			}
 		}
 	}
@@ -227,23 +227,23 @@ func (g *Group) reconcile(ctx context.Context) {
 
 // Wrote reports whether an entry of the catalog comes from this group's roster. The first version did not record that.
 func (g *Group) Wrote(a *meta.Assignment) bool {
-	return a.MetaGroup == g.ID || a.MetaGroup == 0 && g.left == nil
+	return a.MetaGroup == g.ID || a.MetaGroup == 0 && g.formerGroups == nil
 }
 
 // Stamp is an entry for the catalog, with the position in the log that the roster has reached.
-func (g *Group) Stamp(e meta.Assignment) *meta.Assignment {
+func (g *Group) Stamp(a meta.Assignment) *meta.Assignment {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	e.MetaIndex, e.MetaGroup = g.at.Index, g.ID
-	return &e
+	a.MetaIndex, a.MetaGroup = g.at.Index, g.ID
+	return &a
 }
 
 // maintain keeps the roster up to date, and the groups as it specifies. It also invites new servers.
 func (g *Group) maintain(ctx context.Context) {
-	look := time.NewTicker(pollEvery)
-	defer look.Stop()
-	for kept := false; ; {
-		for _, p := range g.member.present() {
+	ticker := time.NewTicker(pollEvery)
+	defer ticker.Stop()
+	for saved := false; ; {
+		for _, p := range g.member.liveServers() {
 			switch {
 			case g.IsRemoved(p.Node):
 				if g.IsLeader() {
@@ -260,13 +260,13 @@ func (g *Group) maintain(ctx context.Context) {
 			g.voters.raiseVersion(ctx)
 			g.voters.reconcile()
 		}
-		if !kept && g.Upgraded() {
-			kept = g.Save() == nil // after a restart, streams need not wait until this server has read the log again
+		if !saved && g.Upgraded() {
+			saved = g.Save() == nil // after a restart, streams need not wait until this server has read the log again
 		}
 		select {
 		case <-ctx.Done():
 			return
-		case <-look.C:
+		case <-ticker.C:
 		}
 	}
 }

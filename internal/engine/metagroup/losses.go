@@ -34,7 +34,7 @@ func (ls *Losses) QuorumLost(a *meta.Assignment, log *consensus.Log) bool {
 	lost := func(voters []consensus.Node) bool {
 		left := 0
 		for _, n := range voters {
-			left += whether(!ls.isGone(servers[n]))
+			left += oneIf(!ls.isGone(servers[n]))
 		}
 		return len(voters) > 0 && 2*left <= len(voters)
 	}
@@ -97,9 +97,9 @@ const confirmWithin = 5 * time.Minute
 func (ls *Losses) ConfirmRemoval(server consensus.Node) bool {
 	ls.g.mu.Lock()
 	defer ls.g.mu.Unlock()
-	told := time.Since(ls.warned[server]) < confirmWithin
+	warned := time.Since(ls.warned[server]) < confirmWithin
 	ls.warned[server] = time.Now()
-	return told
+	return warned
 }
 
 // RemovalRisk lists the streams that lose replicas or data if a server never comes back; "" if there is none. Streams that no
@@ -129,12 +129,12 @@ func (ls *Losses) RemovalRisk(server consensus.Node) string {
 
 // abbreviate lists names, up to a limit.
 func abbreviate(names []string) string {
-	const most = 20
+	const limit = 20
 	slices.Sort(names)
-	if len(names) <= most {
+	if len(names) <= limit {
 		return strings.Join(names, ", ")
 	}
-	return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), len(names)-most)
+	return fmt.Sprintf("%s and %d more", strings.Join(names[:limit], ", "), len(names)-limit)
 }
 
 // rescuedFrom are the streams that have continued without a server.

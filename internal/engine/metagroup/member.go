@@ -163,8 +163,8 @@ func (m *Member) Describe() peerrpc.Peer {
 	return p
 }
 
-// present lists the servers that are up, including this one, but without its free space.
-func (m *Member) present() []peerrpc.Peer {
+// liveServers lists the servers that are up, including this one, but without its free space.
+func (m *Member) liveServers() []peerrpc.Peer {
 	list := append(m.net.Peers(), m.Describe())
 	slices.SortFunc(list, func(a, b peerrpc.Peer) int { return cmp.Compare(a.Node, b.Node) })
 	return list
@@ -176,7 +176,7 @@ func (m *Member) joinGroup(id *identity) error {
 		return err
 	}
 	if old := m.current.Load(); old != nil {
-		old.end()
+		old.leave()
 	}
 	g, err := openGroup(m, id)
 	if err != nil {

@@ -29,10 +29,10 @@ import (
 
 const (
 	importBytesMax = 256 << 10   // bytes of streams that are added at once, unless a single one has more
-	answerFirst    = time.Second // for the other group to agree; a frame may get lost
-	answerLast     = 8 * time.Second
-	inviteMax      = 5 * time.Second // for the other group to invite this server, when everything is done
-	mergeLate      = time.Minute     // until it is reported that two groups are unable to merge
+	importWaitMin  = time.Second // for the other group to agree; a frame may get lost
+	importWaitMax  = 8 * time.Second
+	inviteWait     = 5 * time.Second // for the other group to invite this server, when everything is done
+	mergeWarnAfter = time.Minute     // until it is reported that two groups are unable to merge
 )
 
 // importRequest asks a group to take over streams of the group that is joining it.
@@ -61,25 +61,25 @@ type merger struct{ g *Group }
 
 // run joins a group with a smaller number, if there is one. Only the leader does that.
 func (mg *merger) run(ctx context.Context) {
-	look := time.NewTicker(pollEvery)
-	defer look.Stop()
+	ticker := time.NewTicker(pollEvery)
+	defer ticker.Stop()
 	var merging bool
 	var apart, joined time.Time
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-look.C:
+		case <-ticker.C:
 		}
 		if now := mg.g.IsMerging(); now != merging { // that also changes with time, and with what peers announce
 			merging = now
 			mg.g.net.Changed.Notify()
 		}
-		if !mg.g.IsLeader() || time.Since(joined) < inviteMax {
+		if !mg.g.IsLeader() || time.Since(joined) < inviteWait {
 			continue
 		}
 		err, other := mg.joinOther(ctx), mg.foreignPeer()
-		if err == nil && mg.joining() != 0 {
+		if err == nil && mg.target() != 0 {
 			joined = time.Now()
 		}
 		switch {
@@ -87,15 +87,15 @@ func (mg *merger) run(ctx context.Context) {
 			apart = time.Time{}
 		case apart.IsZero():
 			apart = time.Now()
-		case time.Since(apart) > mergeLate:
+		case time.Since(apart) > mergeWarnAfter:
 			apart = time.Now()
 			mg.g.member.Log.Warn(fmt.Sprintf("Server %s keeps streams with other servers than this one. Clients may get two answers until both are joined, which has to wait: %v", other.Name, cmp.Or(err, errOthers)))
 		}
 	}
 }
 
-// joining is the group that this one is joining, 0 for none.
-func (mg *merger) joining() journal.ID {
+// target is the group that this one is joining, 0 for none.
+func (mg *merger) target() journal.ID {
 	mg.g.mu.Lock()
 	defer mg.g.mu.Unlock()
 	return mg.g.state.Joins
@@ -104,7 +104,7 @@ func (mg *merger) joining() journal.ID {
 // joinOther takes all the steps to join another group, if there is one.
 func (mg *merger) joinOther(ctx context.Context) error {
 	g := mg.g
-	into := mg.joining()
+	into := mg.target()
 	if into == 0 {
 		if into = mg.smallerGroup(); into == 0 {
 			return nil
@@ -120,8 +120,8 @@ func (mg *merger) joinOther(ctx context.Context) error {
 			return err
 		}
 	}
-	for _, part := range mg.export() {
-		if err := mg.importInto(ctx, into, part); err != nil {
+	for _, batch := range mg.export() {
+		if err := mg.importInto(ctx, into, batch); err != nil {
 			return err
 		}
 	}
@@ -130,7 +130,7 @@ func (mg *merger) joinOther(ctx context.Context) error {
 
 // smallerGroup is the smallest group that another server belongs to, if its number is smaller than this one's.
 func (mg *merger) smallerGroup() (group journal.ID) {
-	for _, p := range mg.g.member.present() {
+	for _, p := range mg.g.member.liveServers() {
 		if p.Meta != 0 && p.Meta < cmp.Or(group, mg.g.ID) {
 			group = p.Meta
 		}
@@ -145,11 +145,11 @@ const mergeWait = 5 * time.Second
 // streams then wait: both groups would answer, and create the same stream twice. They do not wait for a group without a
 // majority.
 func (g *Group) IsMerging() bool {
-	stranger := g.merger.foreignPeer()
+	foreign := g.merger.foreignPeer()
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	switch {
-	case stranger == nil:
+	case foreign == nil:
 		g.mergeSeen = time.Time{}
 		return false
 	case g.mergeSeen.IsZero():
@@ -176,37 +176,37 @@ func (mg *merger) extendWait() {
 }
 
 // export is the roster in parts. Streams that are being served come first, so that they will also be served there.
-func (mg *merger) export() (parts []*meta.Import) {
+func (mg *merger) export() (batches []*meta.Import) {
 	g := mg.g
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	st := &g.state
-	part, bytes := &meta.Import{Group: g.ID, Servers: slices.Collect(maps.Values(st.Servers)), Removed: slices.Collect(maps.Keys(st.Removed))}, 0
+	batch, bytes := &meta.Import{Group: g.ID, Servers: slices.Collect(maps.Values(st.Servers)), Removed: slices.Collect(maps.Keys(st.Removed))}, 0
 	for _, e := range slices.SortedFunc(maps.Values(st.Streams), func(a, b *meta.Assignment) int {
-		return cmp.Or(whether(a.Aside != "")-whether(b.Aside != ""), cmp.Compare(a.ID, b.ID))
+		return cmp.Or(oneIf(a.Aside != "")-oneIf(b.Aside != ""), cmp.Compare(a.ID, b.ID))
 	}) {
 		size := len(jsapi.Encode(e))
-		if bytes += size; bytes > importBytesMax && len(part.Streams) > 0 {
-			parts = append(parts, part)
-			part, bytes = &meta.Import{Group: g.ID}, size
+		if bytes += size; bytes > importBytesMax && len(batch.Streams) > 0 {
+			batches = append(batches, batch)
+			batch, bytes = &meta.Import{Group: g.ID}, size
 		}
-		part.Streams = append(part.Streams, e)
+		batch.Streams = append(batch.Streams, e)
 	}
-	part.Complete, part.Joined = true, append(slices.Collect(maps.Keys(st.Joined)), st.Rescued...)
-	return append(parts, part)
+	batch.Complete, batch.Joined = true, append(slices.Collect(maps.Keys(st.Joined)), st.Rescued...)
+	return append(batches, batch)
 }
 
 var (
-	errOlder     = errors.New("a server has an older version, or one that is down had it")
-	errElsewhere = errors.New("none of their servers can be reached")
-	errOthers    = errors.New("most of those servers cannot be reached, or have an older version")
-	errSilent    = errors.New("their servers do not answer")
+	errOlder       = errors.New("a server has an older version, or one that is down had it")
+	errUnreachable = errors.New("none of their servers can be reached")
+	errOthers      = errors.New("most of those servers cannot be reached, or have an older version")
+	errSilent      = errors.New("their servers do not answer")
 )
 
 // importInto makes another group take over streams, and returns when it has. Since frames may get lost, it repeats its
 // request.
 func (mg *merger) importInto(ctx context.Context, into journal.ID, what *meta.Import) (err error) {
-	for wait := answerFirst; wait <= answerLast && mg.g.IsLeader() && ctx.Err() == nil; wait *= 2 {
+	for wait := importWaitMin; wait <= importWaitMax && mg.g.IsLeader() && ctx.Err() == nil; wait *= 2 {
 		if err = mg.requestImport(ctx, wait, &importRequest{into, what}); !errors.Is(err, errSilent) {
 			return err
 		}
@@ -215,20 +215,20 @@ func (mg *merger) importInto(ctx context.Context, into journal.ID, what *meta.Im
 }
 
 // requestImport makes one attempt with one server of the other group. If that group has joined another one, any server may know.
-func (mg *merger) requestImport(ctx context.Context, wait time.Duration, b *importRequest) error {
+func (mg *merger) requestImport(ctx context.Context, wait time.Duration, req *importRequest) error {
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
-	others := slices.DeleteFunc(mg.g.member.present(), func(p peerrpc.Peer) bool { return p.Meta == 0 || p.Meta == mg.g.ID })
-	if theirs := slices.DeleteFunc(slices.Clone(others), func(p peerrpc.Peer) bool { return p.Meta != b.Into }); len(theirs) > 0 {
+	others := slices.DeleteFunc(mg.g.member.liveServers(), func(p peerrpc.Peer) bool { return p.Meta == 0 || p.Meta == mg.g.ID })
+	if theirs := slices.DeleteFunc(slices.Clone(others), func(p peerrpc.Peer) bool { return p.Meta != req.Into }); len(theirs) > 0 {
 		others = theirs
 	}
 	if len(others) == 0 {
-		return errElsewhere
+		return errUnreachable
 	}
 	err := errSilent
-	peerrpc.Ask(ctx, mg.g.net, []consensus.Node{others[rand.IntN(len(others))].Node}, importCall{*b}, func(_ consensus.Node, f *importResponse) bool {
-		if err = nil; !f.Imported {
-			err = errors.New(cmp.Or(f.Refused, "they have an older version"))
+	peerrpc.Ask(ctx, mg.g.net, []consensus.Node{others[rand.IntN(len(others))].Node}, importCall{*req}, func(_ consensus.Node, resp *importResponse) bool {
+		if err = nil; !resp.Imported {
+			err = errors.New(cmp.Or(resp.Refused, "they have an older version"))
 		}
 		return true
 	})
@@ -240,15 +240,15 @@ func (mg *merger) requestImport(ctx context.Context, wait time.Duration, b *impo
 
 // receiveImport makes this server's group take over the streams of another group that wants to join it. It returns "", or the
 // reason why that failed.
-func (m *Member) receiveImport(b *importRequest) string {
+func (m *Member) receiveImport(req *importRequest) string {
 	g := m.Group()
-	if g == nil || !b.What.Valid() || g.ID != b.Into && !g.hasAbsorbed(b.Into) {
+	if g == nil || !req.What.Valid() || g.ID != req.Into && !g.hasAbsorbed(req.Into) {
 		return "they belong to another group"
 	}
 	if !g.Upgraded() {
 		return errOlder.Error()
 	}
-	if err := g.Propose(m.Tasks.Context(), &meta.Command{Import: b.What}); err != nil {
+	if err := g.Propose(m.Tasks.Context(), &meta.Command{Import: req.What}); err != nil {
 		return err.Error()
 	}
 	return ""
@@ -276,7 +276,7 @@ func (g *Group) switchGroup(in *invitation) {
 		if m.Group() != g {
 			return
 		}
-		err := m.joinGroup(&identity{Node: g.net.Self, Meta: in.Group, InitialVoters: in.InitialVoters, Left: append(slices.Clone(g.left), g.ID)})
+		err := m.joinGroup(&identity{Node: g.net.Self, Meta: in.Group, InitialVoters: in.InitialVoters, Left: append(slices.Clone(g.formerGroups), g.ID)})
 		if err != nil && !errors.Is(err, journal.ErrClosed) {
 			m.Log.Error(fmt.Sprintf("This server cannot join its streams with those of others yet: %v", err))
 		}

@@ -85,7 +85,7 @@ func (pl *Placer) chooseReplicas(next, old *meta.Assignment, leave ...consensus.
 	}
 	have := slices.Clone(old.Replicas)
 	slices.SortStableFunc(have, func(a, b meta.ReplicaRef) int {
-		return cmp.Compare(whether(a.Server != self), whether(b.Server != self))
+		return cmp.Compare(oneIf(a.Server != self), oneIf(b.Server != self))
 	})
 	chosen, err := pl.placeNear(pl.g.net.ClusterName(), next.Config, have, max(0, old.Config.MaxBytes), leave...)
 	if err != nil {
@@ -160,7 +160,7 @@ func (pl *Placer) candidates(kind jsapi.Storage) (list []placement.Server) {
 		l := loads[node]
 		list = append(list, placement.Server{Number: uint64(node), Cluster: cluster, Tags: tags, Up: up[node], Free: free, Streams: l.Streams, Replicated: l.Replicated})
 	}
-	for _, p := range pl.g.member.present() {
+	for _, p := range pl.g.member.liveServers() {
 		if up[p.Node] = p.Meta == pl.g.ID; up[p.Node] {
 			capacity, free := pl.capacityOf(p, kind)
 			if capacity > 0 {
@@ -204,7 +204,7 @@ func (pl *Placer) budget(a *meta.Assignment) *meta.Budget {
 		return nil
 	}
 	b.Capacity = map[consensus.Node]int64{}
-	for _, p := range pl.g.member.present() {
+	for _, p := range pl.g.member.liveServers() {
 		if capacity, _ := pl.capacityOf(p, a.Config.Storage); capacity > 0 && slices.ContainsFunc(a.Replicas, func(c meta.ReplicaRef) bool { return c.Server == p.Node }) {
 			b.Capacity[p.Node] = capacity
 		}
@@ -235,19 +235,19 @@ func (pl *Placer) PlaceRestored(next *meta.Assignment, near string) *jsapi.Error
 // rescued, and streams with a replica on a server that was removed before another one could replace it.
 func (pl *Placer) restoreReplicaCounts() {
 	for _, old := range pl.g.Streams() {
-		lost := pl.lostBy(old)
+		lost := pl.removedServers(old)
 		rescued := old.Rescue != nil && old.Move == nil && len(old.Replicas) < old.Config.Replicas
 		if !rescued && (lost == nil || 2*len(lost) >= len(old.Replicas)) { // most are lost: see surviving
 			continue
 		}
 		_, _ = pl.g.Revise(old, func(old *meta.Assignment) (*meta.Assignment, *jsapi.Error) {
-			return pl.Relocate(old, old.Config, pl.lostBy(old)...)
+			return pl.Relocate(old, old.Config, pl.removedServers(old)...)
 		}) // it is tried again soon
 	}
 }
 
-// lostBy are the removed servers that should have replicas of a stream.
-func (pl *Placer) lostBy(a *meta.Assignment) (servers []consensus.Node) {
+// removedServers are the removed servers that should have replicas of a stream.
+func (pl *Placer) removedServers(a *meta.Assignment) (servers []consensus.Node) {
 	for _, c := range a.Replicas {
 		if pl.g.IsRemoved(c.Server) {
 			servers = append(servers, c.Server)
@@ -259,7 +259,7 @@ func (pl *Placer) lostBy(a *meta.Assignment) (servers []consensus.Node) {
 // restoreEvery is how often the meta leader looks for streams that lack replicas.
 const restoreEvery = time.Second
 
-func whether(is bool) int {
+func oneIf(is bool) int {
 	if is {
 		return 1
 	}

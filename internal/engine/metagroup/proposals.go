@@ -49,7 +49,7 @@ func (g *Group) Propose(ctx context.Context, cmd *meta.Command) error {
 	}()
 	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
 	defer cancel()
-	for ctx.Err() == nil && len(done) == 0 && g.attempt(ctx, cmd, body, done) {
+	for ctx.Err() == nil && len(done) == 0 && g.tryPropose(ctx, cmd, body, done) {
 	}
 	if len(done) == 0 {
 		return ErrNoQuorum
@@ -57,9 +57,9 @@ func (g *Group) Propose(ctx context.Context, cmd *meta.Command) error {
 	return <-done
 }
 
-// attempt sends a command as soon as there is a leader, and again to each new one, until done has the result or it is
+// tryPropose sends a command as soon as there is a leader, and again to each new one, until done has the result or it is
 // time to repeat the command. It returns false if there was no leader all that time.
-func (g *Group) attempt(ctx context.Context, cmd *meta.Command, body []byte, done chan error) (sent bool) {
+func (g *Group) tryPropose(ctx context.Context, cmd *meta.Command, body []byte, done chan error) (sent bool) {
 	ctx, cancel := context.WithTimeout(ctx, proposeRetry)
 	defer cancel()
 	sentIn := uint64(0)

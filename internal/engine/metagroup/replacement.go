@@ -41,7 +41,7 @@ func (ls *Losses) MissingReplicas(unopened func(*meta.Assignment) bool) string {
 			continue
 		}
 		what := "its vote in the meta group"
-		if names := namesOf(streams, func(s *meta.Assignment) bool { return s.ReplicaOn(old.Node) != nil }); names != "" {
+		if names := streamNames(streams, func(s *meta.Assignment) bool { return s.ReplicaOn(old.Node) != nil }); names != "" {
 			what = "its replicas of " + names
 		} else if !votes(old.Node) {
 			continue
@@ -50,7 +50,7 @@ func (ls *Losses) MissingReplicas(unopened func(*meta.Assignment) bool) string {
 			"Restore the old store_dir, or if it is lost, run: nats server cluster peer-remove %s", old.Name, what, peerrpc.PeerID(old.Node))
 	}
 	replaced := ls.removedNamesakes()
-	if names := namesOf(streams, func(s *meta.Assignment) bool { return ls.awaitsReplacement(s, replaced) }); names != "" {
+	if names := streamNames(streams, func(s *meta.Assignment) bool { return ls.awaitsReplacement(s, replaced) }); names != "" {
 		return fmt.Sprintf("a removed server's replicas of %s have not been replaced yet. Stop no other server. "+
 			"If this persists, check their placement and leader with nats stream info", names)
 	}
@@ -78,14 +78,14 @@ func (ls *Losses) awaitsReplacement(s *meta.Assignment, namesakes []consensus.No
 	}
 	self := ls.g.net.Self
 	takesOver := s.ReplicaOn(self) != nil && !slices.ContainsFunc(had, func(c meta.ReplicaRef) bool { return c.Server == self })
-	waits := slices.ContainsFunc(had, func(c meta.ReplicaRef) bool {
+	affected := slices.ContainsFunc(had, func(c meta.ReplicaRef) bool {
 		return slices.Contains(namesakes, c.Server) || takesOver && ls.g.IsRemoved(c.Server)
 	})
-	return waits && slices.ContainsFunc(had, func(c meta.ReplicaRef) bool { return !ls.isGone(c.Server) })
+	return affected && slices.ContainsFunc(had, func(c meta.ReplicaRef) bool { return !ls.isGone(c.Server) })
 }
 
-// namesOf lists some of the streams that match; "" if none does.
-func namesOf(streams []*meta.Assignment, matches func(*meta.Assignment) bool) string {
+// streamNames lists some of the streams that match; "" if none does.
+func streamNames(streams []*meta.Assignment, matches func(*meta.Assignment) bool) string {
 	var names []string
 	for _, s := range streams {
 		if matches(s) {

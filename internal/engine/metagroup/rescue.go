@@ -28,7 +28,7 @@ var (
 func (g *Group) Rescue(ctx context.Context, quorum int) (needed int, err error) {
 	m, voters := g.member, g.log.Status().Members.Voters
 	needed = len(voters)/2 + 1
-	here := slices.DeleteFunc(m.present(), func(p peerrpc.Peer) bool { return p.Meta != g.ID })
+	here := slices.DeleteFunc(m.liveServers(), func(p peerrpc.Peer) bool { return p.Meta != g.ID })
 	var others []consensus.Node
 	for _, p := range here {
 		if p.Version < meta.Version {
@@ -47,33 +47,33 @@ func (g *Group) Rescue(ctx context.Context, quorum int) (needed int, err error) 
 	first, mine := m.net.Self, g.log.Last()
 	seen := map[consensus.Node]bool{m.net.Self: true}
 	answers := 1
-	peerrpc.Ask(ctx, g.net, others, rescueRequest{Group: g.ID}, func(from consensus.Node, f *rescueResponse) bool {
-		if f.Last == nil {
+	peerrpc.Ask(ctx, g.net, others, rescueRequest{Group: g.ID}, func(from consensus.Node, resp *rescueResponse) bool {
+		if resp.Last == nil {
 			return false // it has just joined another group
 		}
 		answers++
-		for _, n := range append(f.Sees, from) {
+		for _, n := range append(resp.Sees, from) {
 			seen[n] = true
 		}
-		if c := cmp.Or(cmp.Compare(f.Last.Term, mine.Term), cmp.Compare(f.Last.Index, mine.Index), cmp.Compare(first, from)); c > 0 {
-			first, mine = from, *f.Last
+		if c := cmp.Or(cmp.Compare(resp.Last.Term, mine.Term), cmp.Compare(resp.Last.Index, mine.Index), cmp.Compare(first, from)); c > 0 {
+			first, mine = from, *resp.Last
 		}
 		return false
 	})
-	there := 0
+	reachable := 0
 	for _, n := range voters {
-		there += whether(seen[n])
+		reachable += oneIf(seen[n])
 	}
 	switch {
-	case there >= needed:
+	case reachable >= needed:
 		return 0, errEnough
 	case answers < quorum:
 		return 0, fmt.Errorf("%d servers were to go on, and %d can be reached", quorum, answers)
 	case first != m.net.Self:
 		err = fmt.Errorf("server %s, which knows most, does not answer; try again", m.net.ServerName(first))
-		peerrpc.Ask(ctx, g.net, []consensus.Node{first}, rescueRequest{g.ID, true}, func(_ consensus.Node, f *rescueResponse) bool {
-			if err = nil; f.Refused != "" {
-				err = errors.New(f.Refused)
+		peerrpc.Ask(ctx, g.net, []consensus.Node{first}, rescueRequest{g.ID, true}, func(_ consensus.Node, resp *rescueResponse) bool {
+			if err = nil; resp.Refused != "" {
+				err = errors.New(resp.Refused)
 			}
 			return true
 		})
@@ -131,7 +131,7 @@ func (g *Group) startRescueGroup() error {
 		return err
 	}
 	m.Log.Warn("Continuing without the lost servers. Remove each of them with nats server cluster peer-remove")
-	if err := m.joinGroup((&identity{Node: g.net.Self, Meta: g.ID, Left: g.left}).with(saved)); err != nil {
+	if err := m.joinGroup((&identity{Node: g.net.Self, Meta: g.ID, Left: g.formerGroups}).afterRescue(saved)); err != nil {
 		return err
 	}
 	m.Tasks.Go("first election", m.Group().log.Campaign)
@@ -168,7 +168,7 @@ func (g *Group) rescueState() (*savedState, error) {
 	st.Version, st.Rescued = meta.Version, append(st.Rescued, g.ID)
 	text, err := json.Marshal(&st)
 	return &savedState{
-		Group: smallerThan(g.ID), At: journal.Position{Index: at + 1, Term: 1}, Members: &consensus.Members{Voters: []consensus.Node{g.net.Self}},
+		Group: groupIDBelow(g.ID), At: journal.Position{Index: at + 1, Term: 1}, Members: &consensus.Members{Voters: []consensus.Node{g.net.Self}},
 		State: text, Instead: g.ID,
 	}, err
 }
@@ -180,8 +180,8 @@ func (g *Group) continues(group journal.ID) bool {
 	return slices.Contains(g.state.Rescued, group)
 }
 
-// smallerThan returns a random number for a group that the group id will join. The lowest numbers are reserved.
-func smallerThan(id journal.ID) journal.ID {
+// groupIDBelow returns a random number for a group that the group id will join. The lowest numbers are reserved.
+func groupIDBelow(id journal.ID) journal.ID {
 	const reserved = 100
 	if id <= 2*reserved {
 		return journal.ID(RandomNode())
@@ -189,8 +189,8 @@ func smallerThan(id journal.ID) journal.ID {
 	return reserved + journal.ID(rand.Uint64N(uint64(id)-reserved))
 }
 
-// with is the server's identity when it continues with a roster that it has written.
-func (id *identity) with(saved *savedState) *identity {
+// afterRescue is the server's identity when it continues with a roster that it has written.
+func (id *identity) afterRescue(saved *savedState) *identity {
 	return &identity{Node: id.Node, Meta: saved.Group, InitialVoters: saved.Members.Voters, Left: append(slices.Clone(id.Left), id.Meta)}
 }
 
@@ -200,6 +200,6 @@ func (m *Member) finishRescue(id *identity) (*identity, error) {
 	if err := disk.ReadSealed(m.FS, filepath.Join(m.Dir, metaFile), metaMagic, saved); err != nil || saved.Instead == 0 || saved.Instead != id.Meta || saved.Members == nil {
 		return id, nil // openGroup reports what is wrong
 	}
-	id = id.with(saved)
+	id = id.afterRescue(saved)
 	return id, m.saveIdentity(id)
 }

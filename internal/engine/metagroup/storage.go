@@ -38,7 +38,7 @@ func (g *Group) path() string { return filepath.Join(g.member.Dir, metaFile) }
 func (g *Group) load() error {
 	saved := new(savedState)
 	err := disk.ReadSealed(g.member.FS, g.path(), metaMagic, saved)
-	if errors.Is(err, fs.ErrNotExist) || err == nil && slices.Contains(g.left, saved.Group) {
+	if errors.Is(err, fs.ErrNotExist) || err == nil && slices.Contains(g.formerGroups, saved.Group) {
 		return nil
 	}
 	var fresh meta.State
@@ -131,7 +131,7 @@ func (g *Group) receiveSnapshot(ctx context.Context, text []byte) error {
 		g.restore(saved, fresh)
 		g.mu.Unlock()
 	}
-	return errors.Join(err, g.join())
+	return errors.Join(err, g.openLog())
 }
 
 // restore continues from a saved roster. All its streams may differ from those of this server.

@@ -26,7 +26,7 @@ type voters struct {
 // registerServers adds the servers that are up to the roster. The leader does that for all.
 func (v *voters) registerServers(ctx context.Context) {
 	g := v.g
-	for _, p := range g.member.present() {
+	for _, p := range g.member.liveServers() {
 		now := &meta.Server{Node: p.Node, Name: p.Name, Cluster: p.Cluster, Tags: p.Tags, Version: p.Version}
 		g.mu.Lock()
 		known := reflect.DeepEqual(g.state.Servers[p.Node], now)
@@ -62,7 +62,7 @@ func (v *voters) reconcile() {
 		return
 	}
 	here := map[consensus.Node]bool{}
-	for _, p := range g.member.present() {
+	for _, p := range g.member.liveServers() {
 		here[p.Node] = p.Meta == g.ID
 	}
 	var change consensus.Change

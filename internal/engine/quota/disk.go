@@ -22,44 +22,44 @@ type Disk struct {
 	// Filled is called when the disk has become full, and Reclaim whenever it is found to be full.
 	Filled, Reclaim func()
 
-	full         atomic.Bool                 // the result of the last check
-	spaceChecked atomic.Int64                // when the free space was last checked
-	dirChecked   atomic.Int64                // when the directory was last checked
-	gone         atomic.Pointer[vanishError] // nil while the directory exists
+	full         atomic.Bool               // the result of the last check
+	spaceChecked atomic.Int64              // when the free space was last checked
+	dirChecked   atomic.Int64              // when the directory was last checked
+	gone         atomic.Pointer[goneError] // nil while the directory exists
 }
 
-type vanishError struct{ error }
+type goneError struct{ error }
 
-// sparedMax is how much of a disk is reserved, or an eighth of a small one: acknowledgements, deletions, and the
+// reserveMax is how much of a disk is reserved, or an eighth of a small one: acknowledgements, deletions, and the
 // checkpoints that free space continue when messages can no longer be stored. The journal needs half of it for its next
 // file.
-const sparedMax = 128 << 20
+const reserveMax = 128 << 20
 
 func (d *Disk) reserve() int64 {
 	size, err := d.FS.Size(d.Dir)
 	if err != nil {
-		return sparedMax
+		return reserveMax
 	}
-	return min(sparedMax, size/8)
+	return min(reserveMax, size/8)
 }
 
 const (
-	// lookAgain is how long the free space is not checked again: the reserve does not fill up that quickly.
-	lookAgain = int64(10 * time.Millisecond)
-	// holdAgain is how long the folder is assumed to exist after a check.
-	holdAgain = int64(time.Second)
+	// spaceCheckEvery is how long the free space is not checked again: the reserve does not fill up that quickly.
+	spaceCheckEvery = int64(10 * time.Millisecond)
+	// dirCheckEvery is how long the folder is assumed to exist after a check.
+	dirCheckEvery = int64(time.Second)
 )
 
 // isFull reports that there is no space for messages. If another program has used up the rest, messages accepted
 // earlier wait in memory until they can be written to their segment.
 func (d *Disk) isFull() bool {
 	now := d.Clock.Now()
-	if now < d.spaceChecked.Load()+lookAgain && !d.full.Load() {
+	if now < d.spaceChecked.Load()+spaceCheckEvery && !d.full.Load() {
 		return false
 	}
 	d.spaceChecked.Store(now)
 	free, err := d.FS.Free(d.Dir)
-	full := err == nil && free < sparedMax && free < d.reserve() // the next write will return the same error
+	full := err == nil && free < reserveMax && free < d.reserve() // the next write will return the same error
 	if d.full.Swap(full) != full {
 		if full {
 			d.Log.Error(fmt.Sprintf("The disk of %s is full: streams accept no messages until more than %s are free; now %s are. "+
@@ -102,7 +102,7 @@ func (d *Disk) Stalled(full error) {
 func (d *Disk) dirGone() bool {
 	now := d.Clock.Now()
 	last := d.dirChecked.Load()
-	if now < last+holdAgain || !d.dirChecked.CompareAndSwap(last, now) {
+	if now < last+dirCheckEvery || !d.dirChecked.CompareAndSwap(last, now) {
 		return d.gone.Load() != nil
 	}
 	err := d.Lock.Held()
@@ -112,7 +112,7 @@ func (d *Disk) dirGone() bool {
 		}
 		return false
 	}
-	if d.gone.Swap(&vanishError{err}) == nil {
+	if d.gone.Swap(&goneError{err}) == nil {
 		d.Log.Error(fmt.Sprintf("The folder %s is gone; streams accept no messages until it is back. Messages acknowledged in the last second may be lost: %v", d.Dir, err))
 	}
 	return true
@@ -139,9 +139,9 @@ func (d *Disk) WarnOfSpace() {
 	if err != nil || d.isFull() { // which has reported it
 		return
 	}
-	if spared := d.reserve(); free < 2*spared {
+	if reserve := d.reserve(); free < 2*reserve {
 		d.Log.Warn(fmt.Sprintf("The disk of %s is nearly full: %s are free, and streams accept no messages once less than %s are. "+
-			"Delete messages or other files, or enlarge the disk", d.Dir, megabytes(free), megabytes(spared)))
+			"Delete messages or other files, or enlarge the disk", d.Dir, megabytes(free), megabytes(reserve)))
 	}
 }
 

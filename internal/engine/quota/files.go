@@ -13,18 +13,18 @@ import (
 // files counts the files that streams have open: a process has a limit, and clients need most of it.
 type files struct {
 	disk.FS
-	most int64
-	open atomic.Int64
+	limit int64
+	open  atomic.Int64
 }
 
 // NewFiles limits the files that streams may have open to most; 0: a quarter of the process's limit.
-func NewFiles(fsys disk.FS, most int64) *files {
-	return &files{FS: fsys, most: cmp.Or(most, disk.FilesMax()/4, math.MaxInt64)}
+func NewFiles(fsys disk.FS, limit int64) *files {
+	return &files{FS: fsys, limit: cmp.Or(limit, disk.FilesMax()/4, math.MaxInt64)}
 }
 
 type countedFile struct {
 	disk.File
-	of *files
+	owner *files
 }
 
 func (f *files) count(file disk.File, err error) (disk.File, error) {
@@ -42,9 +42,9 @@ func (f *files) Create(name string) (disk.File, error) { return f.count(f.FS.Cre
 func (f countedFile) Close() error {
 	err := f.File.Close()
 	if !errors.Is(err, fs.ErrClosed) {
-		f.of.open.Add(-1)
+		f.owner.open.Add(-1)
 	}
 	return err
 }
 
-func (f *files) Scarce() bool { return f.open.Load() > f.most }
+func (f *files) Scarce() bool { return f.open.Load() > f.limit }

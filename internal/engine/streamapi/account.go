@@ -15,15 +15,15 @@ import (
 )
 
 func (r *request) accountInfo() {
-	t := r.svc
+	s := r.svc
 	r.later(func(ctx context.Context) {
-		total := t.totalUsage(ctx)
+		total := s.totalUsage(ctx)
 		tier := jsapi.Tier{Memory: total.Memory, Storage: total.Storage, Consumers: total.Consumers}
 		var tiers map[string]jsapi.Tier
-		if l := t.Limits(); l != nil {
-			tier.Limits, tiers = *l, t.tiers(l)
+		if l := s.Limits(); l != nil {
+			tier.Limits, tiers = *l, s.tiers(l)
 		}
-		for _, a := range t.streams() {
+		for _, a := range s.streams() {
 			c := a.Config
 			tier.Count(c)
 			if one, ok := tiers[jsapi.TierOf(c.Replicas)]; ok {
@@ -32,7 +32,7 @@ func (r *request) accountInfo() {
 			}
 		}
 		r.answer(&jsapi.AccountInfoResponse{Response: r.head(nil), AccountStats: &jsapi.AccountStats{
-			Tier: tier, Tiers: tiers, Domain: t.Env.Domain,
+			Tier: tier, Tiers: tiers, Domain: s.Env.Domain,
 			API: jsapi.APIStats{Level: jsapi.APILevel, Total: total.Calls, Errors: total.Errors},
 		}})
 	})
@@ -52,8 +52,8 @@ func (s *Service) tiers(l *jsapi.AccountLimits) map[string]jsapi.Tier {
 	return tiers
 }
 
-// accountUse is an account's use of one server.
-type accountUse struct {
+// accountUsage is an account's use of one server.
+type accountUsage struct {
 	Memory    uint64 `json:"memory"`
 	Storage   uint64 `json:"storage"`
 	Consumers int    `json:"consumers"` // of the streams that this server leads
@@ -62,7 +62,7 @@ type accountUse struct {
 }
 
 // localUsage is the account's use of this server.
-func (s *Service) localUsage() (u accountUse) {
+func (s *Service) localUsage() (u accountUsage) {
 	u.Memory, u.Storage = uint64(s.Quota.Stored(jsapi.MemoryStorage)), uint64(s.Quota.Stored(jsapi.FileStorage))
 	u.Calls, u.Errors = s.counts.total.Load(), s.counts.errors.Load()
 	for _, p := range s.Partitions() {
@@ -74,20 +74,20 @@ func (s *Service) localUsage() (u accountUse) {
 }
 
 // totalUsage is the account's use of all servers that can be reached.
-func (s *Service) totalUsage(ctx context.Context) accountUse {
-	ctx, cancel := context.WithTimeout(ctx, listMax)
+func (s *Service) totalUsage(ctx context.Context) accountUsage {
+	ctx, cancel := context.WithTimeout(ctx, listTimeout)
 	defer cancel()
 	sum := s.localUsage()
 	n := s.Env.Net
 	if n == nil {
 		return sum
 	}
-	peerrpc.Ask(ctx, n, n.Others(), usageRequest{s.Account.Name, true}, func(_ consensus.Node, f *usageResponse) bool {
-		sum.Memory += f.Usage.Memory
-		sum.Storage += f.Usage.Storage
-		sum.Consumers += f.Usage.Consumers
-		sum.Calls += f.Usage.Calls
-		sum.Errors += f.Usage.Errors
+	peerrpc.Ask(ctx, n, n.Others(), usageRequest{s.Account.Name, true}, func(_ consensus.Node, resp *usageResponse) bool {
+		sum.Memory += resp.Usage.Memory
+		sum.Storage += resp.Usage.Storage
+		sum.Consumers += resp.Usage.Consumers
+		sum.Calls += resp.Usage.Calls
+		sum.Errors += resp.Usage.Errors
 		return false
 	})
 	return sum
@@ -100,7 +100,7 @@ type usageRequest struct {
 }
 
 type usageResponse struct {
-	Usage accountUse `json:"usage,omitzero"`
+	Usage accountUsage `json:"usage,omitzero"`
 }
 
 func (a *API) answerUsage(_ consensus.Node, q *usageRequest) (r usageResponse) {

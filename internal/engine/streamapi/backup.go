@@ -19,17 +19,17 @@ import (
 	"dunlin/internal/proto/subject"
 )
 
-// snapshotAck is the prefix of the subjects on which a client confirms chunks; the stream, an id, the size of chunks
+// backupAck is the prefix of the subjects on which a client confirms chunks; the stream, an id, the size of chunks
 // and the number of the chunk follow.
-const snapshotAck = "$JS.SNAPSHOT.ACK."
+const backupAck = "$JS.SNAPSHOT.ACK."
 
 // How a backup is sent.
 const (
-	chunkUsual  = 128 << 10
-	chunkMin    = 1 << 10
-	chunkMax    = 1 << 20
-	windowUsual = 8 << 20 // unconfirmed bytes
-	windowMax   = 32 << 20
+	chunkDefault  = 128 << 10
+	chunkMin      = 1 << 10
+	chunkMax      = 1 << 20
+	windowDefault = 8 << 20 // unconfirmed bytes
+	windowMax     = 32 << 20
 
 	interestWait = 2 * time.Second // for the client to subscribe
 	flowWait     = 5 * time.Second // for the client to confirm something
@@ -82,11 +82,11 @@ func (r *request) backupStream() {
 
 // beginBackup records the current state. It runs in the loop.
 func (r *request) beginBackup(h partition.Handle, q *jsapi.SnapshotRequest) {
-	p, t := r.loop, r.svc
+	p, s := r.loop, r.svc
 	info, begun, who := h.Info(false), time.Now().UTC(), r.requesterInfo()
 	b := &backup{
-		p: p, to: q.DeliverSubject, ack: snapshotAck + p.Name + "." + partition.NewID() + ".",
-		size: min(max(cmp.Or(q.ChunkSize, chunkUsual), chunkMin), chunkMax), window: min(max(cmp.Or(q.WindowSize, windowUsual), 1), windowMax), woken: make(chan struct{}, 1),
+		p: p, to: q.DeliverSubject, ack: backupAck + p.Name + "." + partition.NewID() + ".",
+		size: min(max(cmp.Or(q.ChunkSize, chunkDefault), chunkMin), chunkMax), window: min(max(cmp.Or(q.WindowSize, windowDefault), 1), windowMax), woken: make(chan struct{}, 1),
 	}
 	var consumers []*archive.Consumer
 	if !q.NoConsumers {
@@ -96,7 +96,7 @@ func (r *request) beginBackup(h partition.Handle, q *jsapi.SnapshotRequest) {
 		}
 	}
 	listens := make(chan struct{}, 1)
-	watch := t.Account.Watch(b.to, func() {
+	watch := s.Account.Watch(b.to, func() {
 		select {
 		case listens <- struct{}{}:
 		default:
@@ -110,7 +110,7 @@ func (r *request) beginBackup(h partition.Handle, q *jsapi.SnapshotRequest) {
 		if failed != nil {
 			done.Error = p.Tenant.Env.PublicText(failed)
 		}
-		t.Client.Publish(jsapi.SubjectSnapshotComplete+p.Name, "", nil, jsapi.Encode(done))
+		s.Client.Publish(jsapi.SubjectSnapshotComplete+p.Name, "", nil, jsapi.Encode(done))
 	})
 	if !started {
 		watch.Stop()
@@ -118,7 +118,7 @@ func (r *request) beginBackup(h partition.Handle, q *jsapi.SnapshotRequest) {
 		return
 	}
 	r.answer(&jsapi.SnapshotResponse{Response: r.head(nil), Config: &info.Config, State: &info.State})
-	t.Client.Publish(jsapi.SubjectSnapshotCreate+p.Name, "", nil, jsapi.Encode(&jsapi.SnapshotCreate{
+	s.Client.Publish(jsapi.SubjectSnapshotCreate+p.Name, "", nil, jsapi.Encode(&jsapi.SnapshotCreate{
 		Event: partition.NewEvent(jsapi.TypeSnapshotCreate), Stream: p.Name, State: info.State, Client: who, Domain: p.Tenant.Env.Domain,
 	}))
 }
@@ -226,7 +226,7 @@ func (b backupWriter) Write(data []byte) (n int, err error) {
 func (b *backup) sendChunk(ctx context.Context) error {
 	wait := time.NewTimer(flowWait)
 	defer wait.Stop()
-	for b.open()*b.size >= b.window {
+	for b.unconfirmed()*b.size >= b.window {
 		select {
 		case <-b.woken:
 		case <-wait.C:
@@ -244,8 +244,8 @@ func (b *backup) sendChunk(ctx context.Context) error {
 	return nil
 }
 
-// open is the number of unconfirmed chunks.
-func (b *backup) open() int {
+// unconfirmed is the number of unconfirmed chunks.
+func (b *backup) unconfirmed() int {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.sent - b.confirmed

@@ -38,8 +38,8 @@ var clusterCalls = map[jsapi.Call]func(clusterRequest){
 	jsapi.AccountStreamCancelMove: clusterRequest.cancelMove,
 }
 
-// forSystem are the calls that only the system account may make.
-var forSystem = map[jsapi.Call]bool{
+// systemCalls are the calls that only the system account may make.
+var systemCalls = map[jsapi.Call]bool{
 	jsapi.AccountPurge: true, jsapi.MetaStepDown: true, jsapi.MetaRescueCall: true, jsapi.ServerRemove: true, jsapi.ServerEvacuate: true,
 	jsapi.AccountStreamMove: true, jsapi.AccountStreamCancelMove: true,
 }
@@ -105,9 +105,9 @@ func (r clusterRequest) stepDown(h partition.Handle, prefer *jsapi.Placement) {
 	r.success()
 }
 
-// consumerMoves is how long a leader stays, even if clients ask for its consumers to move. Tools that spread the
+// consumerMoveWait is how long a leader stays, even if clients ask for its consumers to move. Tools that spread the
 // leaders of consumers would otherwise move it in circles. The first leader of a stream may leave at once.
-const consumerMoves = 10 * time.Second
+const consumerMoveWait = 10 * time.Second
 
 // stepDownConsumer moves the leader of the consumer's stream, because it also leads the consumer.
 func (r clusterRequest) stepDownConsumer() {
@@ -118,7 +118,7 @@ func (r clusterRequest) stepDownConsumer() {
 	r.withConsumer(func(h partition.Handle, _ *partition.Consumer) {
 		p := r.loop
 		led := time.Unix(0, p.LedSince())
-		if time.Since(led) < consumerMoves && led.Sub(p.Assignment().Created) > consumerMoves {
+		if time.Since(led) < consumerMoveWait && led.Sub(p.Assignment().Created) > consumerMoveWait {
 			r.fail(noPeers("consumers have the leader of their stream, and that of %q has just changed", p.Name))
 			return
 		}
@@ -178,7 +178,7 @@ func (r clusterRequest) removePeer() {
 		r.fail(jsapi.ErrBadRequest)
 		return
 	}
-	r.place(old, func(old *meta.Assignment) (*meta.Assignment, *jsapi.Error) {
+	r.revise(old, func(old *meta.Assignment) (*meta.Assignment, *jsapi.Error) {
 		leave, ok := r.peer(old, q.Peer)
 		if !ok {
 			return nil, jsapi.ErrClusterPeerNotMember
@@ -191,8 +191,8 @@ func (r clusterRequest) removePeer() {
 	}, func(*meta.Assignment) { r.success() })
 }
 
-// place gives a stream new replicas.
-func (r clusterRequest) place(old *meta.Assignment, how func(old *meta.Assignment) (*meta.Assignment, *jsapi.Error), then func(next *meta.Assignment)) {
+// revise gives a stream new replicas.
+func (r clusterRequest) revise(old *meta.Assignment, how func(old *meta.Assignment) (*meta.Assignment, *jsapi.Error), then func(next *meta.Assignment)) {
 	next, err := r.g.Revise(old, how)
 	if err != nil {
 		r.fail(refusalOf(err, jsapi.ErrStreamUpdate))
@@ -212,7 +212,7 @@ func (r clusterRequest) moveStream() {
 	if old == nil || !r.decodeOptional(&q) {
 		return
 	}
-	r.place(old, func(old *meta.Assignment) (*meta.Assignment, *jsapi.Error) {
+	r.revise(old, func(old *meta.Assignment) (*meta.Assignment, *jsapi.Error) {
 		if old.Move != nil {
 			return nil, jsapi.ErrStreamMoveInProgress
 		}
@@ -238,7 +238,7 @@ func (r clusterRequest) cancelMove() {
 	if old == nil {
 		return
 	}
-	r.place(old, func(old *meta.Assignment) (*meta.Assignment, *jsapi.Error) {
+	r.revise(old, func(old *meta.Assignment) (*meta.Assignment, *jsapi.Error) {
 		if old.Move == nil {
 			return nil, jsapi.ErrStreamReconfigureNotInProgress
 		}

@@ -65,7 +65,7 @@ func (r *request) mayDeliver(to string) bool {
 			return true // even if a stream stores everything
 		}
 	}
-	return !strings.HasPrefix(to, "$JS.") && len(r.svc.matching(to)) == 0
+	return !strings.HasPrefix(to, "$JS.") && len(r.svc.partitionsStoring(to)) == 0
 }
 
 // setConsumer creates or changes a consumer. barred: the client may not direct deliveries to the requested subject,
@@ -139,7 +139,7 @@ func (r *request) identify() {
 }
 
 func (r *request) consumerInfo() {
-	if !r.empty() {
+	if !r.requireEmpty() {
 		return
 	}
 	r.withConsumer(func(_ partition.Handle, c *partition.Consumer) {
@@ -180,7 +180,7 @@ func (r *request) listConsumers() {
 }
 
 func (r *request) deleteConsumer() {
-	if r.empty() {
+	if r.requireEmpty() {
 		r.withConsumer(func(_ partition.Handle, c *partition.Consumer) { c.Delete(r.success, r.fail) })
 	}
 }

@@ -25,8 +25,8 @@ type creators struct {
 }
 
 const (
-	creatorsMax = 1024
-	nearMax     = 500 * time.Millisecond // then the stream is placed in the leader's cluster
+	creatorsMax    = 1024
+	creatorTimeout = 500 * time.Millisecond // then the stream is placed in the leader's cluster
 )
 
 func (c *creators) note(reply string) {
@@ -74,7 +74,7 @@ func (r *request) clusterOfClient(config *jsapi.StreamConfig) string {
 	if !server || config.Placement != nil && config.Placement.Cluster != "" || !slices.ContainsFunc(n.Peers(), func(p peerrpc.Peer) bool { return p.Cluster != near }) {
 		return near
 	}
-	ctx, cancel := context.WithTimeout(n.Tasks.Context(), nearMax)
+	ctx, cancel := context.WithTimeout(n.Tasks.Context(), creatorTimeout)
 	defer cancel()
 	peerrpc.Ask(ctx, n, n.Others(), creatorRequest{r.msg.Reply}, func(_ consensus.Node, a *creatorResponse) bool {
 		near = cmp.Or(a.Cluster, near)

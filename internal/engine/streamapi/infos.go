@@ -40,9 +40,9 @@ func (r *request) awaitInfo(a *meta.Assignment, wait time.Duration, then func(*j
 }
 
 const (
-	leaderMax = 4 * time.Second // how long the leader of a stream may take to send its info; clients wait for five seconds
-	// askAgain is when the request is first repeated. It may have been lost, and earlier versions do not hold it.
-	askAgain = 100 * time.Millisecond
+	infoTimeout = 4 * time.Second // how long the leader of a stream may take to send its info; clients wait for five seconds
+	// infoRetry is when the request is first repeated. It may have been lost, and earlier versions do not hold it.
+	infoRetry = 100 * time.Millisecond
 )
 
 // These fields ask the leader of a stream to answer once it has a certain revision of the assignment.
@@ -52,22 +52,22 @@ const (
 )
 
 // askLeader gets a stream's info from its leader, nil if none answers.
-func (s *Service) askLeader(ctx context.Context, e *meta.Assignment) *jsapi.StreamInfo {
+func (s *Service) askLeader(ctx context.Context, a *meta.Assignment) *jsapi.StreamInfo {
 	answers, reply := make(chan *jsapi.StreamInfo, 1), "_INBOX."+partition.NewID()
 	sub := s.Client.Subscribe(reply, "", func(m *local.Msg) {
-		var a jsapi.StreamInfoResponse
+		var resp jsapi.StreamInfoResponse
 		// a server may still have a deleted stream of that name
-		if json.Unmarshal(m.Payload, &a) == nil && a.Error == nil && a.StreamInfo != nil && a.Created.Equal(e.Created) {
+		if json.Unmarshal(m.Payload, &resp) == nil && resp.Error == nil && resp.StreamInfo != nil && resp.Created.Equal(a.Created) {
 			select {
-			case answers <- a.StreamInfo:
+			case answers <- resp.StreamInfo:
 			default: // one is enough
 			}
 		}
 	})
 	defer sub.Unsubscribe()
-	header := fmt.Appendf(nil, "NATS/1.0\r\n%s: %d\r\n%s: %d\r\n\r\n", hdrRevision, e.Revision, hdrStreamID, e.ID)
-	for again := askAgain; ; again = min(2*again, time.Second) {
-		s.Client.Request(s.Env.CallSubject("$JS.API.STREAM.INFO."+e.Config.Name), reply, header, nil)
+	header := fmt.Appendf(nil, "NATS/1.0\r\n%s: %d\r\n%s: %d\r\n\r\n", hdrRevision, a.Revision, hdrStreamID, a.ID)
+	for again := infoRetry; ; again = min(2*again, time.Second) {
+		s.Client.Request(s.Env.CallSubject("$JS.API.STREAM.INFO."+a.Config.Name), reply, header, nil)
 		select {
 		case info := <-answers:
 			return info
@@ -80,8 +80,8 @@ func (s *Service) askLeader(ctx context.Context, e *meta.Assignment) *jsapi.Stre
 
 // How long the leaders of streams may take to answer for a list. Clients wait for five seconds.
 const (
-	listMax   = 2 * time.Second
-	listAgain = 50 * time.Millisecond // a stream may be about to elect a leader
+	listTimeout = 2 * time.Second
+	listRetry   = 50 * time.Millisecond // a stream may be about to elect a leader
 )
 
 // infosRequest asks a server for the info of the streams that it leads.
@@ -117,13 +117,13 @@ func (a *API) answerInfos(_ consensus.Node, q *infosRequest) *infosResponse {
 // streamInfos gets the info of streams from the servers that lead them, or the reason why a stream has none. Streams
 // without an answer in time have neither.
 func (a *API) streamInfos(ctx context.Context, account string, names []string) (infos map[string]*jsapi.StreamInfo, offline map[string]string) {
-	ctx, cancel := context.WithTimeout(ctx, listMax)
+	ctx, cancel := context.WithTimeout(ctx, listTimeout)
 	defer cancel()
 	infos, offline = map[string]*jsapi.StreamInfo{}, map[string]string{}
 	n, q := a.Env.Net, &infosRequest{account, slices.Clone(names)}
 	for _, name := range names {
 		if listed := a.member.Lookup(account, name); listed != nil {
-			if why := reachable(n, listed); why != nil {
+			if why := checkReachable(n, listed); why != nil {
 				offline[name] = why.Description
 			}
 		}
@@ -138,7 +138,7 @@ func (a *API) streamInfos(ctx context.Context, account string, names []string) (
 	}
 	for !add(0, a.answerInfos(0, q)) && n != nil {
 		peerrpc.Ask(ctx, n, n.Others(), q, add)
-		if !slices.ContainsFunc(q.Streams, func(name string) bool { return offline[name] == "" }) || !task.Sleep(ctx, listAgain) {
+		if !slices.ContainsFunc(q.Streams, func(name string) bool { return offline[name] == "" }) || !task.Sleep(ctx, listRetry) {
 			break
 		}
 	}

@@ -25,7 +25,7 @@ var idempotent = map[jsapi.Call]bool{
 
 func (r *request) resend() {
 	r.drop()
-	if times := r.number(hdrResent); times < resendMax {
+	if times := r.headerUint(hdrResent); times < resendMax {
 		r.svc.Client.Request(r.msg.Subject, r.msg.Reply, wire.SetField(nil, r.msg.Header, hdrResent, strconv.AppendUint(nil, times+1, 10)), r.msg.Payload)
 	}
 }

@@ -18,16 +18,16 @@ import (
 
 // request is one API call.
 type request struct {
-	svc     *Service
-	to      *jsapi.Address
-	who     sublist.Sink // the requester's connection
-	msg     *local.Msg
-	header  []byte               // of the response
-	loop    *partition.Partition // if a stream's loop makes the call; nil: the client's goroutine does
-	until   time.Time            // see await
-	again   func()               // start; a field, because the table of calls cannot refer to itself
-	counted bool                 // see repeats
-	last    bool                 // this server only handles it because it was the last to lead the stream
+	svc      *Service
+	to       *jsapi.Address
+	who      sublist.Sink // the requester's connection
+	msg      *local.Msg
+	header   []byte               // of the response
+	loop     *partition.Partition // if a stream's loop makes the call; nil: the client's goroutine does
+	deadline time.Time            // see await
+	restart  func()               // start; a field, because the table of calls cannot refer to itself
+	counted  bool                 // see repeats
+	last     bool                 // this server only handles it because it was the last to lead the stream
 }
 
 // calls are the API calls that this server supports. Each is answered exactly once, immediately or from a stream's
@@ -58,44 +58,44 @@ var calls = map[jsapi.Call]func(*request){
 
 // start executes the call, or makes it wait for earlier ones that the servers have to agree on.
 func (r *request) start() {
-	t := r.svc
+	s := r.svc
 	if !jsapi.ServesLevel(wire.Field(r.msg.Header, jsapi.HdrRequiredAPILevel)) {
 		r.fail(jsapi.ErrRequiredApiLevel)
 		return
 	}
-	g := t.group()
+	g := s.group()
 	if g == nil {
 		r.serve()
 		return
 	}
-	if !ofStream(r.to) && g.IsLeader() && t.arrived.repeats(g.LedSince(), r.to.Call, r.msg) {
+	if !isStreamCall(r.to) && g.IsLeader() && s.arrived.repeats(g.LedSince(), r.to.Call, r.msg) {
 		r.drop()
 		return
 	}
-	if p := t.Partition([]byte(r.to.Stream)); p != nil && ofStream(r.to) && !r.counted {
-		if r.counted = true; t.arrived.repeats(p.LedSince(), r.to.Call, r.msg) {
+	if p := s.Partition([]byte(r.to.Stream)); p != nil && isStreamCall(r.to) && !r.counted {
+		if r.counted = true; s.arrived.repeats(p.LedSince(), r.to.Call, r.msg) {
 			r.drop()
 			return
 		}
 	}
-	if !proposes[r.to.Call] {
+	if !proposingCalls[r.to.Call] {
 		r.serve()
-	} else if !t.line.add(t.Env.Tasks, r.serve) {
+	} else if !s.queue.add(s.Env.Tasks, r.serve) {
 		r.fail(jsapi.ErrClusterNotAvail)
 	}
 }
 
 // serve executes the call.
 func (r *request) serve() {
-	t, to := r.svc, r.to
+	s, to := r.svc, r.to
 	do, inCluster := calls[to.Call], clusterCalls[to.Call]
-	g := t.group()
+	g := s.group()
 	switch {
 	case to.Call == jsapi.AccountPurge:
 		r.purgeAccount()
-	case inCluster != nil && g != nil && (forSystem[to.Call] || t.serves()):
+	case inCluster != nil && g != nil && (systemCalls[to.Call] || s.serves()):
 		inCluster(clusterRequest{r, g})
-	case !t.serves():
+	case !s.serves():
 		r.fail(jsapi.ErrNotEnabledForAccount)
 	case inCluster != nil:
 		r.fail(jsapi.ErrClusterRequired)
@@ -170,8 +170,8 @@ func (r *request) decode(into any) bool {
 	return true
 }
 
-// empty refuses a body for calls that have none. An object without fields counts as no body.
-func (r *request) empty() bool {
+// requireEmpty refuses a body for calls that have none. An object without fields counts as no body.
+func (r *request) requireEmpty() bool {
 	if !jsapi.EmptyBody(r.msg.Payload) {
 		r.fail(jsapi.ErrNotEmptyRequest)
 		return false
@@ -192,7 +192,7 @@ func (r *request) partition() *partition.Partition {
 func (r *request) on(p *partition.Partition, run func(partition.Handle)) {
 	r.loop = p
 	p.OnLeader(r.who, run, func(why *jsapi.Error, retry bool) {
-		if !retry || !waits(r.to, len(r.msg.Reply), r.msg.Header) {
+		if !retry || !waitsForLeader(r.to, len(r.msg.Reply), r.msg.Header) {
 			r.fail(why)
 			return
 		}
@@ -237,18 +237,18 @@ func (r *request) withConsumer(run func(h partition.Handle, c *partition.Consume
 
 // audit publishes the request and its response, if a client subscribes to that.
 func (r *request) audit(response []byte) {
-	t := r.svc
-	if !t.Listens(jsapi.SubjectAPIAudit) {
+	s := r.svc
+	if !s.Listens(jsapi.SubjectAPIAudit) {
 		return
 	}
 	a := jsapi.APIAudit{
-		Event: partition.NewEvent(jsapi.TypeAPIAudit), Server: t.Env.Server, Subject: r.msg.Subject,
-		Request: string(r.msg.Payload), Response: string(response), Domain: t.Env.Domain,
+		Event: partition.NewEvent(jsapi.TypeAPIAudit), Server: s.Env.Server, Subject: r.msg.Subject,
+		Request: string(r.msg.Payload), Response: string(response), Domain: s.Env.Domain,
 	}
 	if from, ok := r.who.(broker.Requestor); ok {
 		a.Client = json.RawMessage(from.RequestInfo(nil, broker.Full, ""))
 	}
-	t.Client.Publish(jsapi.SubjectAPIAudit, "", nil, jsapi.Encode(&a))
+	s.Client.Publish(jsapi.SubjectAPIAudit, "", nil, jsapi.Encode(&a))
 }
 
 // success responds to a call that returns nothing.

@@ -31,8 +31,8 @@ import (
 const (
 	// restoreSubject is the prefix of the subjects for chunks; the stream and an id follow.
 	restoreSubject = "$JS.SNAPSHOT.RESTORE."
-	// restoreSilence is how long a client may take to send the next chunk.
-	restoreSilence = 30 * time.Second
+	// chunkTimeout is how long a client may take to send the next chunk.
+	chunkTimeout = 30 * time.Second
 	// restoresMax is how many streams a server restores at the same time.
 	restoresMax = 64
 	// roomCheckBytes is the number of bytes after which to check again that there is enough room.
@@ -40,7 +40,7 @@ const (
 )
 
 var (
-	errSilence  = fmt.Errorf("the client has sent nothing for %s", restoreSilence)
+	errSilence  = fmt.Errorf("the client has sent nothing for %s", chunkTimeout)
 	errRestores = fmt.Errorf("this server is already restoring %d streams; try again later", restoresMax)
 )
 
@@ -74,10 +74,10 @@ func (r *request) restoreStream() {
 	if !r.decode(&q) || !r.allowsDeadLetter(&q.Config) {
 		return
 	}
-	t, config := r.svc, &q.Config
+	s, config := r.svc, &q.Config
 	job := &restoreJob{
-		svc: t, state: q.State, by: r, who: r.requesterInfo(), begun: time.Now().UTC(), read: make(chan struct{}),
-		assignment: t.newStream(config),
+		svc: s, state: q.State, by: r, who: r.requesterInfo(), begun: time.Now().UTC(), read: make(chan struct{}),
+		assignment: s.newStream(config),
 	}
 	if config.Name != r.to.Stream {
 		r.fail(jsapi.ErrStreamMismatch)
@@ -93,30 +93,30 @@ func (r *request) restoreStream() {
 		r.fail(refusalOf(err, jsapi.ErrStreamRestore))
 		return
 	}
-	t.Client.Publish(jsapi.SubjectRestoreCreate+config.Name, "", nil, jsapi.Encode(&jsapi.RestoreCreate{
-		Event: partition.NewEvent(jsapi.TypeRestoreCreate), Stream: config.Name, Client: job.who, Domain: t.Env.Domain,
+	s.Client.Publish(jsapi.SubjectRestoreCreate+config.Name, "", nil, jsapi.Encode(&jsapi.RestoreCreate{
+		Event: partition.NewEvent(jsapi.TypeRestoreCreate), Stream: config.Name, Client: job.who, Domain: s.Env.Domain,
 	}))
 	r.answer(&jsapi.RestoreResponse{Response: r.head(nil), DeliverSubject: subj})
 }
 
 // check applies the checks for new streams.
 func (job *restoreJob) check() *jsapi.Error {
-	t, config := job.svc, job.assignment.Config
-	dir := t.api.Directory()
-	if dir.Lookup(t.Account.Name, config.Name) != nil {
+	s, config := job.svc, job.assignment.Config
+	dir := s.api.Directory()
+	if dir.Lookup(s.Account.Name, config.Name) != nil {
 		return jsapi.ErrStreamNameExistRestoreFailed
 	}
-	scope := t.scope(false)
+	scope := s.scope(false)
 	scope.Restoring = true
 	if err := jsapi.CheckStream(config, scope); err != nil {
 		return err
 	}
-	return dir.Place(t.Tenant, job.assignment, job.near, true)
+	return dir.Place(s.Tenant, job.assignment, job.near, true)
 }
 
 // begin creates the folder, and returns the subject for the chunks.
 func (job *restoreJob) begin() (subj string, err error) {
-	e := job.svc.Env
+	env := job.svc.Env
 	if job.svc.api.restoring.Add(1) > restoresMax {
 		job.svc.api.restoring.Add(-1)
 		return "", errRestores
@@ -127,12 +127,12 @@ func (job *restoreJob) begin() (subj string, err error) {
 	}
 	from, to := io.Pipe()
 	job.chunks = to
-	if !e.Tasks.Go("restore", func(ctx context.Context) { job.run(ctx, from) }) {
+	if !env.Tasks.Go("restore", func(ctx context.Context) { job.run(ctx, from) }) {
 		return "", partition.ErrStopping
 	}
-	job.client = local.New(job.svc.Account, e.Tasks, "", rand.Uint64())
+	job.client = local.New(job.svc.Account, env.Tasks, "", rand.Uint64())
 	subj = restoreSubject + job.assignment.Config.Name + "." + partition.NewID()
-	job.silent = time.AfterFunc(restoreSilence, func() { e.Tasks.Run(job.giveUp) })
+	job.silent = time.AfterFunc(chunkTimeout, func() { env.Tasks.Run(job.giveUp) })
 	job.client.Subscribe(subj, "", job.receiveChunk)
 	return subj, nil
 }
@@ -153,9 +153,9 @@ func (job *restoreJob) run(ctx context.Context, from *io.PipeReader) {
 }
 
 func (job *restoreJob) discard() {
-	e := job.svc.Env
-	if err := errors.Join(job.to.Discard(), job.svc.api.Directory().Unstage(job.assignment)); err != nil && e.Tasks.Context().Err() == nil {
-		e.Log.Warn(fmt.Sprintf("Files of the stream %q, which was not restored, are left behind until the next start: %v", job.assignment.Config.Name, err))
+	env := job.svc.Env
+	if err := errors.Join(job.to.Discard(), job.svc.api.Directory().Unstage(job.assignment)); err != nil && env.Tasks.Context().Err() == nil {
+		env.Log.Warn(fmt.Sprintf("Files of the stream %q, which was not restored, are left behind until the next start: %v", job.assignment.Config.Name, err))
 	}
 }
 
@@ -176,15 +176,15 @@ func (job *restoreJob) receiveChunk(m *local.Msg) {
 		job.bytes += int64(len(m.Payload))
 		_, _ = job.chunks.Write(m.Payload) // an error becomes the answer to the last chunk
 		m.Respond(nil, nil)
-		job.silent.Reset(restoreSilence)
+		job.silent.Reset(chunkTimeout)
 		return
 	}
 	job.chunks.Close()
 	<-job.read
 	job.client.Close()
-	t, reply := job.svc, m.Reply
+	s, reply := job.svc, m.Reply
 	enter := func() { job.activate(reply) }
-	if t.group() != nil && t.line.add(t.Env.Tasks, enter) || t.Client.Take(func(*local.Msg) { enter() }, new(wire.Msg)) {
+	if s.group() != nil && s.queue.add(s.Env.Tasks, enter) || s.Client.Take(func(*local.Msg) { enter() }, new(wire.Msg)) {
 		return
 	}
 	job.discard()
@@ -205,7 +205,7 @@ func (job *restoreJob) activate(reply string) {
 		return
 	}
 	job.svc.adviseStream(jsapi.SubjectStreamCreated, "create", job.assignment.Config.Name)
-	job.by.awaitInfo(job.assignment, restoreSilence,
+	job.by.awaitInfo(job.assignment, chunkTimeout,
 		func(info *jsapi.StreamInfo) { job.answer(reply, info, nil) }, func(err *jsapi.Error) { job.answer(reply, nil, err) })
 }
 
@@ -239,9 +239,9 @@ func (job *restoreJob) answer(reply string, info *jsapi.StreamInfo, err error) {
 
 // complete announces the end of the restore, whatever its result.
 func (job *restoreJob) complete() {
-	t, name := job.svc, job.assignment.Config.Name
-	t.Client.Publish(jsapi.SubjectRestoreComplete+name, "", nil, jsapi.Encode(&jsapi.RestoreComplete{
-		Event: partition.NewEvent(jsapi.TypeRestoreComplete), Stream: name, Start: job.begun, End: time.Now().UTC(), Bytes: job.bytes, Client: job.who, Domain: t.Env.Domain,
+	s, name := job.svc, job.assignment.Config.Name
+	s.Client.Publish(jsapi.SubjectRestoreComplete+name, "", nil, jsapi.Encode(&jsapi.RestoreComplete{
+		Event: partition.NewEvent(jsapi.TypeRestoreComplete), Stream: name, Start: job.begun, End: time.Now().UTC(), Bytes: job.bytes, Client: job.who, Domain: s.Env.Domain,
 	}))
 }
 

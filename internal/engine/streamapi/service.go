@@ -25,7 +25,7 @@ type Service struct {
 	api     *API
 	subs    []*sublist.Sub // guarded by api.mu
 	counts  apiCounts
-	line    callQueue // of the calls that change the cluster's list of streams
+	queue   callQueue // of the calls that change the cluster's list of streams
 	arrived arrivedCalls
 }
 
@@ -108,7 +108,7 @@ func (s *Service) unsubscribeAPI() {
 
 // dispatch passes a call to the goroutine that executes it: for frequent calls, that is the loop of the stream.
 func (s *Service) dispatch(to *jsapi.Address, m *wire.Msg, b *sublist.Batch) bool {
-	if _, server := b.Origin.(sublist.PeerSink); server && s.Account.IsSystem && !forSystem[to.Call] {
+	if _, server := b.Origin.(sublist.PeerSink); server && s.Account.IsSystem && !systemCalls[to.Call] {
 		return false // a server without streams forwards its clients' requests to the servers that have theirs
 	}
 	if to.Call == jsapi.StreamInfoCall && s.Env.Net != nil && s.Limits() != nil && wire.Field(m.Body[:m.Header], hdrStreamID) != nil {
@@ -123,10 +123,10 @@ func (s *Service) dispatch(to *jsapi.Address, m *wire.Msg, b *sublist.Batch) boo
 		}
 		return s.holdLeaderless(to, m, b)
 	}
-	if s.Limits() == nil && s.askElsewhere(m.Subject) {
+	if s.Limits() == nil && s.importsAPI(m.Subject) {
 		return false
 	}
-	if forSystem[to.Call] && !s.Account.IsSystem && (to.Call == jsapi.AccountPurge || s.Env.Net != nil) {
+	if systemCalls[to.Call] && !s.Account.IsSystem && (to.Call == jsapi.AccountPurge || s.Env.Net != nil) {
 		return false
 	}
 	switch to.Call {
@@ -138,9 +138,9 @@ func (s *Service) dispatch(to *jsapi.Address, m *wire.Msg, b *sublist.Batch) boo
 	return s.accept(to, m, b, (*request).start)
 }
 
-// askElsewhere reports whether the account imports the API of another one, or this call of it: then only that account
+// importsAPI reports whether the account imports the API of another one, or this call of it: then only that account
 // answers.
-func (s *Service) askElsewhere(call []byte) bool {
+func (s *Service) importsAPI(call []byte) bool {
 	im := s.Account.Imports()
 	return im != nil && slices.ContainsFunc(im.Services, func(from *account.ServiceImport) bool {
 		return subject.Matches("$JS.API.INFO", from.Here()) || subject.Matches(call, from.Here())
@@ -157,7 +157,7 @@ func (s *Service) answers(to *jsapi.Address) bool {
 	if to.Call == jsapi.MetaRescueCall && g != nil && !s.Env.Net.HasLeader(g.Log(), nil) {
 		return true
 	}
-	if ofStream(to) {
+	if isStreamCall(to) {
 		if p := s.Partition([]byte(to.Stream)); p != nil {
 			return p.IsLeader()
 		}
@@ -166,8 +166,8 @@ func (s *Service) answers(to *jsapi.Address) bool {
 	return g != nil && g.IsLeader() && !g.IsMerging()
 }
 
-// ofStream reports whether the leader of a stream answers a call, and not the meta leader.
-func ofStream(to *jsapi.Address) bool {
+// isStreamCall reports whether the leader of a stream answers a call, and not the meta leader.
+func isStreamCall(to *jsapi.Address) bool {
 	return to.Stream != "" && !slices.Contains(metadataCalls, to.Call)
 }
 
@@ -179,9 +179,9 @@ var metadataCalls = []jsapi.Call{
 
 // apiCounts count an account's requests, and those that are not answered yet.
 type apiCounts struct {
-	total, errors atomic.Uint64
-	open          atomic.Int64
-	dropped, told atomic.Int64 // how many were refused since the last event about it, and when that was
+	total, errors      atomic.Uint64
+	open               atomic.Int64
+	dropped, advisedAt atomic.Int64 // how many were refused since the last event about it, and when that was
 }
 
 // admit counts a call that is not answered yet. It returns false if too many calls of the account are waiting, for
@@ -200,7 +200,7 @@ func (s *Service) accept(to *jsapi.Address, m *wire.Msg, b *sublist.Batch, handl
 	who := b.Origin
 	return s.Client.Take(func(m *local.Msg) {
 		r := &request{svc: s, to: to, who: who, msg: m}
-		r.again = r.start
+		r.restart = r.start
 		if s.admit() {
 			handle(r)
 		} else {
@@ -212,8 +212,8 @@ func (s *Service) accept(to *jsapi.Address, m *wire.Msg, b *sublist.Batch, handl
 // adviseDropped publishes, at most once a second, how many calls of an account were refused because too many were
 // waiting.
 func (s *Service) adviseDropped() {
-	now, last := s.Env.Clock.Now(), s.counts.told.Load()
-	if now < last+int64(time.Second) || !s.counts.told.CompareAndSwap(last, now) {
+	now, last := s.Env.Clock.Now(), s.counts.advisedAt.Load()
+	if now < last+int64(time.Second) || !s.counts.advisedAt.CompareAndSwap(last, now) {
 		return
 	}
 	s.Env.AdviseSystem(jsapi.SubjectAPILimitReached, &jsapi.APILimitReached{
@@ -224,8 +224,8 @@ func (s *Service) adviseDropped() {
 // Calls that change the list of streams need the consent of the servers. What only the stream's own leader knows, that
 // leader is asked for.
 
-// proposes are the calls for which the servers have to agree on something.
-var proposes = map[jsapi.Call]bool{
+// proposingCalls are the calls for which the servers have to agree on something.
+var proposingCalls = map[jsapi.Call]bool{
 	jsapi.StreamCreate: true, jsapi.StreamUpdate: true, jsapi.StreamDelete: true, jsapi.StreamPeerRemove: true, jsapi.StreamPeerEvacuate: true,
 	jsapi.StreamCancelMove: true, jsapi.ServerRemove: true, jsapi.ServerEvacuate: true, jsapi.AccountStreamMove: true, jsapi.AccountStreamCancelMove: true,
 	jsapi.AccountPurge: true,
@@ -238,24 +238,24 @@ type callQueue struct {
 }
 
 // add returns false if the server is shutting down.
-func (l *callQueue) add(tasks *task.Group, call func()) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.waiting = append(l.waiting, call); len(l.waiting) > 1 {
+func (q *callQueue) add(tasks *task.Group, call func()) bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.waiting = append(q.waiting, call); len(q.waiting) > 1 {
 		return true
 	}
 	return tasks.Go("decide about streams", func(context.Context) {
-		for next := call; next != nil; next = l.next() {
+		for next := call; next != nil; next = q.next() {
 			next()
 		}
 	})
 }
 
-func (l *callQueue) next() func() {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.waiting = l.waiting[1:]; len(l.waiting) == 0 {
+func (q *callQueue) next() func() {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.waiting = q.waiting[1:]; len(q.waiting) == 0 {
 		return nil
 	}
-	return l.waiting[0]
+	return q.waiting[0]
 }

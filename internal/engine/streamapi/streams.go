@@ -53,7 +53,7 @@ func (r *request) createStream() {
 		r.fail(refused)
 		return
 	}
-	r.awaitInfo(a, leaderMax, func(info *jsapi.StreamInfo) {
+	r.awaitInfo(a, infoTimeout, func(info *jsapi.StreamInfo) {
 		info.Domain = "" // the form that clients know
 		r.answer(&jsapi.StreamCreateResponse{Response: r.head(nil), StreamInfo: info, DidCreate: true})
 	}, r.fail)
@@ -118,7 +118,7 @@ func (r *request) updateStream() {
 		r.fail(err)
 		return
 	}
-	t, config, dir := r.svc, &q.StreamConfig, r.svc.api.Directory()
+	s, config, dir := r.svc, &q.StreamConfig, r.svc.api.Directory()
 	old := dir.Latest(p)
 	if old == nil { // the metadata will list the stream soon
 		r.fail(jsapi.ErrClusterNotAvail)
@@ -128,7 +128,7 @@ func (r *request) updateStream() {
 		r.leaveToSuccessor()
 		return
 	}
-	if err := jsapi.CheckStreamUpdate(config, old.Config, t.scope(q.Pedantic)); err != nil {
+	if err := jsapi.CheckStreamUpdate(config, old.Config, s.scope(q.Pedantic)); err != nil {
 		r.fail(err)
 		return
 	}
@@ -143,8 +143,8 @@ func (r *request) updateStream() {
 	case err != nil:
 		r.fail(refusalOf(err, jsapi.ErrStreamUpdate))
 	default:
-		t.adviseStream(jsapi.SubjectStreamUpdated, "modify", config.Name)
-		r.awaitInfo(next, leaderMax, func(info *jsapi.StreamInfo) {
+		s.adviseStream(jsapi.SubjectStreamUpdated, "modify", config.Name)
+		r.awaitInfo(next, infoTimeout, func(info *jsapi.StreamInfo) {
 			r.answer(&jsapi.StreamResponse{Response: r.head(nil), StreamInfo: info})
 		}, r.fail)
 	}
@@ -165,7 +165,7 @@ func (r *request) leaveToSuccessor() {
 }
 
 func (r *request) deleteStream() {
-	if !r.empty() {
+	if !r.requireEmpty() {
 		return
 	}
 	dir := r.svc.api.Directory()
@@ -182,15 +182,15 @@ func (r *request) deleteStream() {
 	r.success()
 }
 
-// matching are the account's streams that store a subject, or all for "", by name.
-func (s *Service) matching(subj string) []*partition.Partition {
+// partitionsStoring are the account's streams that store a subject, or all for "", by name.
+func (s *Service) partitionsStoring(subj string) []*partition.Partition {
 	list := s.Partitions()
 	slices.SortFunc(list, func(a, b *partition.Partition) int { return strings.Compare(a.Name, b.Name) })
-	return slices.DeleteFunc(list, func(p *partition.Partition) bool { return !wants(p.Assignment().Config, subj) })
+	return slices.DeleteFunc(list, func(p *partition.Partition) bool { return !storesSubject(p.Assignment().Config, subj) })
 }
 
-// wants reports whether a stream stores a subject; "" is any.
-func wants(c *jsapi.StreamConfig, subj string) bool {
+// storesSubject reports whether a stream stores a subject; "" is any.
+func storesSubject(c *jsapi.StreamConfig, subj string) bool {
 	return subj == "" || slices.ContainsFunc(c.Subjects, func(own string) bool { return subject.Overlap(own, subj) })
 }
 
@@ -199,18 +199,18 @@ func (r *request) streamNames() {
 	if !r.decode(&q) {
 		return
 	}
-	names, page := jsapi.PageOf(r.svc.names(q.Subject), q.Offset, jsapi.NamesPageMax)
+	names, page := jsapi.PageOf(r.svc.streamNames(q.Subject), q.Offset, jsapi.NamesPageMax)
 	if len(names) == 0 {
 		names = nil // null in the response, unlike other lists
 	}
 	r.answer(&jsapi.StreamNamesResponse{Response: r.head(nil), Page: page, Streams: names})
 }
 
-// names are the names of the account's streams that store a subject, on any server, in order.
-func (s *Service) names(subj string) (names []string) {
+// streamNames are the names of the account's streams that store a subject, on any server, in order.
+func (s *Service) streamNames(subj string) (names []string) {
 	for _, a := range s.streams() {
 		c := a.Config
-		if wants(c, subj) {
+		if storesSubject(c, subj) {
 			names = append(names, c.Name)
 		}
 	}
@@ -223,7 +223,7 @@ func (r *request) listStreams() {
 	if !r.decode(&q) {
 		return
 	}
-	names, page := jsapi.PageOf(r.svc.names(q.Subject), q.Offset, jsapi.ListPageMax)
+	names, page := jsapi.PageOf(r.svc.streamNames(q.Subject), q.Offset, jsapi.ListPageMax)
 	r.later(func(ctx context.Context) {
 		infos, offline := r.svc.api.streamInfos(ctx, r.svc.Account.Name, names)
 		answer := &jsapi.StreamListResponse{Response: r.head(nil), Page: page, Streams: []*jsapi.StreamInfo{}}
@@ -257,7 +257,7 @@ func (r *request) streamInfo() {
 		return
 	}
 	r.on(p, func(h partition.Handle) {
-		if wire.Field(r.msg.Header, hdrRevision) != nil && !h.HasRevision(r.number(hdrRevision)) {
+		if wire.Field(r.msg.Header, hdrRevision) != nil && !h.HasRevision(r.headerUint(hdrRevision)) {
 			r.fail(jsapi.ErrClusterNotAvail)
 			return
 		}

@@ -26,11 +26,11 @@ const (
 // in the call's subject has changed, until decide returns the next step, or the time is up and the call takes the step
 // otherwise.
 func (r *request) await(decide func(*task.Waiter) (next func()), otherwise func()) {
-	if r.until.IsZero() {
-		r.until = time.Now().Add(leaderWait)
+	if r.deadline.IsZero() {
+		r.deadline = time.Now().Add(leaderWait)
 	}
 	r.later(func(ctx context.Context) {
-		ctx, cancel := context.WithDeadline(ctx, r.until)
+		ctx, cancel := context.WithDeadline(ctx, r.deadline)
 		defer cancel()
 		var interest task.Signal
 		defer r.svc.Account.Watch(r.msg.Subject, interest.Notify).Stop()
@@ -50,7 +50,7 @@ func (r *request) await(decide func(*task.Waiter) (next func()), otherwise func(
 // leaderless returns the reason why no server answers a call that is published to a subject; nil if one does.
 func (s *Service) leaderless(to *jsapi.Address, subj []byte) *jsapi.Error {
 	g := s.group()
-	if ofStream(to) {
+	if isStreamCall(to) {
 		if p := s.Partition([]byte(to.Stream)); p != nil {
 			if log := p.Log(); log != nil && !s.reaches(peerrpc.LeaderOf(log, p.Assignment().Locations()), p.IsLeader(), subj) {
 				return jsapi.ErrClusterNotAvail
@@ -59,7 +59,7 @@ func (s *Service) leaderless(to *jsapi.Address, subj []byte) *jsapi.Error {
 		}
 		if g != nil {
 			if a := g.Lookup(s.Account.Name, to.Stream); a != nil {
-				return reachable(s.Env.Net, a)
+				return checkReachable(s.Env.Net, a)
 			}
 		}
 	}
@@ -73,36 +73,36 @@ func (s *Service) leaderless(to *jsapi.Address, subj []byte) *jsapi.Error {
 // first moments of a cluster, the servers may already have a leader, but no route yet that carries the account. A
 // server that was just elected starts to lead when it has applied the whole log.
 func (s *Service) reaches(server consensus.Node, leads bool, subj []byte) bool {
-	members := s.Env.Net
+	n := s.Env.Net
 	switch {
 	case server == s.Env.Net.Self:
 		return leads
 	case server == 0 || !s.Env.Net.IsUp(server):
 		return false
-	case members.Reaches == nil:
+	case n.Reaches == nil:
 		return true
 	}
-	peers := members.Peers()
+	peers := n.Peers()
 	i := slices.IndexFunc(peers, func(p peerrpc.Peer) bool { return p.Node == server })
 	return i < 0 || peers[i].Cluster != s.Env.Net.ClusterName() || // gateways send everything until they know the interest
-		members.Reaches(peers[i].Name, s.Account, subj)
+		n.Reaches(peers[i].Name, s.Account, subj)
 }
 
-// reachable returns the reason why a stream on other servers cannot have a leader; nil if it can.
-func reachable(n *peerrpc.Network, a *meta.Assignment) *jsapi.Error {
+// checkReachable returns the reason why a stream on other servers cannot have a leader; nil if it can.
+func checkReachable(n *peerrpc.Network, a *meta.Assignment) *jsapi.Error {
 	if a.Aside != "" {
 		return jsapi.ErrStreamOfflineReason.With(a.Aside)
 	}
-	there := 0
+	up := 0
 	for _, c := range a.Replicas {
 		if n.IsUp(c.Server) {
-			there++
+			up++
 		}
 	}
 	switch {
-	case there == 0:
+	case up == 0:
 		return jsapi.ErrStreamOffline
-	case 2*there <= len(a.Replicas):
+	case 2*up <= len(a.Replicas):
 		return jsapi.ErrClusterNotAvail
 	}
 	return nil
@@ -111,7 +111,7 @@ func reachable(n *peerrpc.Network, a *meta.Assignment) *jsapi.Error {
 // elected reports whether this server will answer a call about the list of streams as soon as it leads.
 func (s *Service) elected(to *jsapi.Address) bool {
 	g := s.group()
-	return !ofStream(to) && g != nil && g.Log().Leader() == s.Env.Net.Self && !g.IsLeader()
+	return !isStreamCall(to) && g != nil && g.Log().Leader() == s.Env.Net.Self && !g.IsLeader()
 }
 
 // holdLeaderless keeps a call that no server answers because there is no leader. Only the client's own server does that, and a
@@ -120,7 +120,7 @@ func (s *Service) holdLeaderless(to *jsapi.Address, m *wire.Msg, b *sublist.Batc
 	if _, server := b.Origin.(sublist.PeerSink); server && !s.elected(to) || len(m.Reply) == 0 || to.Call == jsapi.ConsumerNext || to.Call == jsapi.DirectGet {
 		return false
 	}
-	if forSystem[to.Call] && !s.Account.IsSystem || s.leaderless(to, m.Subject) == nil {
+	if systemCalls[to.Call] && !s.Account.IsSystem || s.leaderless(to, m.Subject) == nil {
 		return false
 	}
 	return s.accept(to, m, b, (*request).awaitLeader)
@@ -156,8 +156,8 @@ func (r *request) awaitReplica(p *partition.Partition) {
 			return r.drop
 		case elsewhere:
 			return r.resend
-		case here && time.Now().Before(r.until):
-			return r.again
+		case here && time.Now().Before(r.deadline):
+			return r.restart
 		}
 		return nil
 	}, func() { r.fail(jsapi.ErrClusterNotAvail) }) // a client that already has an answer ignores this one
@@ -166,13 +166,13 @@ func (r *request) awaitReplica(p *partition.Partition) {
 // awaitRevision holds a request of askLeader until this server leads the stream with the requested revision, or knows
 // that another one will answer.
 func (r *request) awaitRevision() {
-	s, id := r.svc, journal.ID(r.number(hdrStreamID))
+	s, id := r.svc, journal.ID(r.headerUint(hdrStreamID))
 	r.await(func(w *task.Waiter) func() {
 		if p := s.Partition([]byte(r.to.Stream)); p != nil && p.ID == id {
-			if w.Watch(&p.Changes); p.Accepts() && p.HasRevision(r.number(hdrRevision)) {
+			if w.Watch(&p.Changes); p.Accepts() && p.HasRevision(r.headerUint(hdrRevision)) {
 				return r.start
 			}
-			if p.Log() != nil && p.Group.LedElsewhere() && p.Assignment().Move == nil && p.Assignment().Revision >= r.number(hdrRevision) {
+			if p.Log() != nil && p.Group.LedElsewhere() && p.Assignment().Move == nil && p.Assignment().Revision >= r.headerUint(hdrRevision) {
 				return r.drop
 			}
 		} else if a := s.api.member.Lookup(s.Account.Name, r.to.Stream); a != nil && a.ID == id && a.ReplicaOn(s.Env.Net.Self) == nil {
@@ -182,26 +182,26 @@ func (r *request) awaitRevision() {
 	}, r.drop)
 }
 
-// number returns a field of the request's header; 0 if it is missing or not a number.
-func (r *request) number(field string) uint64 {
+// headerUint returns a field of the request's header; 0 if it is missing or not a number.
+func (r *request) headerUint(field string) uint64 {
 	n, _ := strconv.ParseUint(string(wire.Field(r.msg.Header, field)), 10, 64)
 	return n
 }
 
-// waits reports whether a call should wait for the next leader if there is none. A call that requests another leader
+// waitsForLeader reports whether a call should wait for the next leader if there is none. A call that requests another leader
 // should not.
-func waits(to *jsapi.Address, reply int, header []byte) bool {
+func waitsForLeader(to *jsapi.Address, reply int, header []byte) bool {
 	switch to.Call {
 	case jsapi.ConsumerNext, jsapi.DirectGet, jsapi.StreamStepDown, jsapi.ConsumerStepDown:
 		return false
 	}
-	return reply > 0 && ofStream(to) && wire.Field(header, hdrRevision) == nil
+	return reply > 0 && isStreamCall(to) && wire.Field(header, hdrRevision) == nil
 }
 
 // holdForLeader keeps a call about a stream whose leader is changing.
 func (s *Service) holdForLeader(to *jsapi.Address, m *wire.Msg, b *sublist.Batch) bool {
 	header := m.Body[:m.Header]
-	if !waits(to, len(m.Reply), header) {
+	if !waitsForLeader(to, len(m.Reply), header) {
 		return false
 	}
 	p := s.Partition([]byte(to.Stream))
