@@ -18,14 +18,15 @@ import (
 	"dunlin/internal/proto/jsapi"
 )
 
-// A server removes a stream's files only when a command in the roster has deleted or moved its replica. Any other stream
-// that conflicts with the roster is set aside: it keeps its files, and is served again once the conflict has ended.
+// A server removes a stream's files only when a command of the meta group has deleted or moved its replica. Any other
+// stream that conflicts with the metadata is set aside: it keeps its files, and is served again once the conflict has
+// ended.
 
-// registerWarnAfter is how long a stream of this server may be missing from the roster before that is reported.
+// registerWarnAfter is how long a stream of this server may be missing from the metadata before that is reported.
 const registerWarnAfter = 10 * time.Second
 
-// registerOwn adds the streams that this server had before it belonged to the group to the roster. A stream is set aside
-// if another one has its number, name or subjects.
+// registerOwn adds to the metadata the streams that this server had before it joined the group. A stream is set aside if
+// another one has its number, name or subjects.
 func (rc *reconciler) registerOwn(ctx context.Context, g *metagroup.Group) error {
 	if rc.member.WasRemoved() || g.IsRemoved(rc.env.Net.Self) {
 		return nil
@@ -41,7 +42,7 @@ func (rc *reconciler) registerOwn(ctx context.Context, g *metagroup.Group) error
 	return nil
 }
 
-// registerStream adds one such stream to the roster.
+// registerStream adds a local stream to the metadata.
 func (rc *reconciler) registerStream(ctx context.Context, g *metagroup.Group, own *meta.Assignment) error {
 	if own.Aside == meta.AsideCopied {
 		return rc.changeUnlisted(own, rc.renumber)
@@ -57,11 +58,11 @@ func (rc *reconciler) registerStream(ctx context.Context, g *metagroup.Group, ow
 	case g.Upgraded():
 		return g.Propose(ctx, &meta.Command{Import: &meta.Import{Streams: []*meta.Assignment{&mine}}})
 	}
-	mine.Replicas, mine.Aside = nil, err.Error() // the roster will list it once all servers run this version
+	mine.Replicas, mine.Aside = nil, err.Error() // the metadata will list it once all servers run this version
 	return rc.changeUnlisted(own, func(*meta.Assignment) error { return rc.setAside(&mine) })
 }
 
-// changeUnlisted calls change while it holds changing, unless the entry has been replaced in the catalog.
+// changeUnlisted calls change while it holds changing, unless the assignment has been replaced in the catalog.
 func (rc *reconciler) changeUnlisted(own *meta.Assignment, change func(*meta.Assignment) error) error {
 	rc.changing.Lock()
 	defer rc.changing.Unlock()
@@ -80,11 +81,11 @@ func (rc *reconciler) setAside(want *meta.Assignment) error {
 }
 
 // renumber turns a local copy into a stream of its own, with one replica and another number. registerOwn then adds it to
-// the roster. Each step can be repeated after an error or a crash. The caller holds changing.
+// the metadata. Each step can be repeated after an error or a crash. The caller holds changing.
 //
 //  1. The catalog marks the stream, so that it is not served after a restart.
-//  2. Its files are completed from the log, and its folder is renamed.
-//  3. The catalog gets the new entry, and loses the old one.
+//  2. Its files are completed from the log, and its directory is renamed.
+//  3. The catalog gets the new assignment, and loses the old one.
 func (rc *reconciler) renumber(have *meta.Assignment) error {
 	config := *have.Config
 	config.Replicas = 1
@@ -108,7 +109,8 @@ func (rc *reconciler) renumber(have *meta.Assignment) error {
 	return nil
 }
 
-// renumberedID is the number that renumber gives to a stream. It is the same for every attempt, and differs between copies.
+// renumberedID is the number that renumber gives to a stream. It is the same for every attempt, and differs between
+// copies.
 func (rc *reconciler) renumberedID(have *meta.Assignment) journal.ID {
 	h, mine := fnv.New64a(), meta.ReplicaRef{Server: rc.env.Net.Self}
 	if listed := have.ReplicaOn(mine.Server); listed != nil {

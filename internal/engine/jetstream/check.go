@@ -20,11 +20,11 @@ import (
 	"dunlin/internal/proto/jsapi"
 )
 
-// Checked is the result of Check for a folder.
+// Checked is the result of Check for a directory.
 type Checked struct {
 	Streams []CheckedStream `json:"streams"`
 	Journal []string        `json:"journal,omitempty"` // damage in the journal
-	Unused  []string        `json:"unused,omitempty"`  // after a repair: damage that no stream is affected by
+	Unused  []string        `json:"unused,omitempty"`  // after a repair: damage that affects no stream
 	Bytes   int64           `json:"bytes"`             // of the messages that were read
 }
 
@@ -32,7 +32,7 @@ type Checked struct {
 type CheckedStream struct {
 	Account  string   `json:"account"`
 	Name     string   `json:"name"`
-	ID       string   `json:"id"` // the name of its folder
+	ID       string   `json:"id"` // the name of its directory
 	Replicas int      `json:"replicas"`
 	Messages uint64   `json:"messages"`
 	Bytes    uint64   `json:"bytes"`
@@ -56,9 +56,9 @@ func (nopOwner) Committed(journal.Position, []byte) {}
 
 func (nopOwner) Failed(error) {}
 
-// Check reads the folder of a server that is not running, with all messages, and verifies the checksums. It calls
-// progress with the number of message bytes read so far, and the total. It changes nothing unless repair is set: then
-// it replaces damaged segments of streams with one replica. The others are repaired by other servers.
+// Check reads the directory of a server that is not running, with all messages, and verifies the checksums. It calls
+// progress with the number of message bytes read so far, and the total. It changes nothing unless repair is set: then it
+// replaces damaged segments of streams with one replica. Replicated streams are repaired by other servers.
 func Check(ctx context.Context, fsys disk.FS, dir string, keys vault.Keys, repair bool, progress func(read, all int64)) (*Checked, error) {
 	if _, err := fsys.List(filepath.Join(dir, "journal")); errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("%s has no streams: it has no folder %q", dir, "journal")
@@ -103,7 +103,7 @@ func Check(ctx context.Context, fsys disk.FS, dir string, keys vault.Keys, repai
 
 type checker struct {
 	fs       disk.FS // keeps all changes in memory
-	real     disk.FS // nil: repair nothing
+	real     disk.FS // nil unless repairing
 	dir      string
 	journal  *journal.Journal
 	progress func(read, all int64)

@@ -13,7 +13,7 @@ import (
 	"dunlin/internal/proto/jsapi"
 )
 
-// joinCluster makes the engine decide together with other servers.
+// joinCluster connects the engine to the other servers and their meta group.
 func (e *Engine) joinCluster() error {
 	if e.o.Domain != "" {
 		if err := e.loadNeighbour(); err != nil {
@@ -60,7 +60,7 @@ func (e *Engine) Self() peerrpc.Peer {
 }
 
 // HandOver makes other servers lead what this one leads, so that clients do not have to wait for elections when it
-// ends. The server continues to run.
+// stops. The server continues to run.
 func (e *Engine) HandOver() {
 	g := e.member.Group()
 	if g == nil {

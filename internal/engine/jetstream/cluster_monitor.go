@@ -11,8 +11,8 @@ import (
 	"dunlin/internal/proto/sysapi"
 )
 
-// Raftz returns the groups of an account that this server takes part in. Without an account, these are the groups of
-// the servers themselves. It returns nil if this server is not in a cluster.
+// Raftz returns the Raft groups of an account that this server takes part in. Without an account, it returns the meta
+// group. It returns nil if this server is not in a cluster.
 func (e *Engine) Raftz(account, group string) sysapi.Raftz {
 	if e.env.Net == nil {
 		return nil
@@ -76,7 +76,7 @@ func (e *Engine) answerBehind(server consensus.Node, _ *behindCall[bool]) (list 
 const healthTimeout = time.Second
 
 // ClusterHealth looks for replicas on this server that are missing or not current. If there are none, the next server
-// may be restarted. With metaOnly, it only checks the meta group. Where nats-server has a text, this is the same.
+// may be restarted. With metaOnly, it only checks the meta group. The texts are those of nats-server, where it has one.
 func (e *Engine) ClusterHealth(metaOnly bool) *sysapi.HealthFault {
 	if e.env.Net == nil {
 		return nil
@@ -102,7 +102,7 @@ func (e *Engine) ClusterHealth(metaOnly bool) *sysapi.HealthFault {
 	if why := g.Losses.MissingReplicas(func(a *meta.Assignment) bool { return e.Serves(a.Account) && e.env.Partition(a.ID) == nil }); why != "" {
 		return fault("%s", why)
 	}
-	leaders := map[consensus.Node]bool{} // they have to report how far this server is
+	leaders := map[consensus.Node]bool{} // they have to confirm that this server's replicas are current
 	for _, t := range e.env.Enabled() {
 		for _, p := range t.Partitions() {
 			if p.Replicated() && p.Fault() != nil { // its leader only knows that the log is complete

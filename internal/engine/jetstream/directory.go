@@ -52,7 +52,7 @@ func (s staging) Stage(a *meta.Assignment) (to *replica.Restoration, err error) 
 
 func (s staging) Unstage(a *meta.Assignment) error { return s.discard(a) }
 
-// standalone is the directory of a server that decides alone. It is the catalog.
+// standalone is the directory of a server without a meta group: its catalog.
 type standalone struct{ staging }
 
 func (s standalone) Lookup(account, name string) *meta.Assignment {

@@ -8,8 +8,8 @@
 // Owns: opening and closing streams, the two implementations of streamapi.Directory, the reconciler that makes the local
 // replicas match the metadata, the rebalancer of leaders, monitoring, and the offline check of a directory.
 //
-// Concurrency: any goroutine may call an Engine. Whoever opens or closes partitions for an account or for the metadata
-// holds Engine.changing.
+// Concurrency: any goroutine may call an Engine. Engine.changing is held while partitions are opened or closed for an
+// account or for the metadata.
 //
 // Invariant: the files of a stream are removed only after a command has deleted or moved its replica.
 package jetstream

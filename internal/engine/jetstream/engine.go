@@ -40,7 +40,7 @@ type Options struct {
 	// KeepLeaders leaves the leaders of streams where they are, however uneven their distribution.
 	KeepLeaders bool
 
-	// Skew is by how much the system's clock is wrong, in simulations.
+	// Skew is the error of the system's clock, in simulations.
 	Skew func() time.Duration
 	// SyncInterval is the period of acknowledged messages that a crash may lose; 0: nothing is lost.
 	SyncInterval time.Duration
@@ -52,12 +52,12 @@ type Options struct {
 	Requests int64
 
 	Limits quota.Limits
-	// Members is set if several servers decide about streams together.
+	// Members is set in a cluster.
 	Members *peerrpc.Members
 	// Journal, SegmentBytes and RemoveMsgs override the usual sizes.
 	Journal      journal.Options
 	SegmentBytes int
-	RemoveMsgs   uint64 // how many messages one command removes at most if there are many
+	RemoveMsgs   uint64 // the most messages that one command removes
 	Files        int64  // how many files streams may have open before idle ones soon close theirs; 0: a quarter of the process's limit
 }
 
@@ -239,7 +239,7 @@ func (e *Engine) Refusing() error { return e.env.Quota.Disk.Refusing(e.journal.R
 // SetLimits changes the limits for requests from now on.
 func (e *Engine) SetLimits(l quota.Limits) { e.env.Quota.SetLimits(l) }
 
-// Accounts are those with streams on this server, whether enabled or not.
+// Accounts returns the accounts with streams on this server, whether enabled or not.
 func (e *Engine) Accounts() []string { return slices.Collect(maps.Keys(e.catalog.Accounts())) }
 
 // Others is how many other servers that keep streams are connected.

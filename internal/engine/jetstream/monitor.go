@@ -48,7 +48,7 @@ func (e *Engine) Leads() (replicated, single int) {
 // show neither setting.
 const syncDefault = 2 * time.Minute
 
-// Jsz returns the content of /jsz. It only asks the streams themselves for details.
+// Jsz returns the content of /jsz. Only details need the loops of the streams.
 func (e *Engine) Jsz(q *sysapi.JszQuery, into *sysapi.Jsz) {
 	l, all := e.env.Quota.Limits(), e.env.Enabled()
 	into.Config = sysapi.JetStreamConfig{
@@ -105,8 +105,8 @@ func (e *Engine) Jsz(q *sysapi.JszQuery, into *sysapi.Jsz) {
 	}
 }
 
-// selectAccounts returns the accounts whose details were requested. An account that does not exist changes nothing, as with
-// nats-server.
+// selectAccounts returns the accounts whose details were requested. An account that does not exist changes nothing, as
+// with nats-server.
 func selectAccounts(all []*partition.Tenant, q *sysapi.JszQuery) []*partition.Tenant {
 	if i := slices.IndexFunc(all, func(t *partition.Tenant) bool { return t.Account.Name == q.Account }); i >= 0 {
 		return all[i : i+1]
@@ -155,7 +155,7 @@ func (e *Engine) accountDetail(t *partition.Tenant, q *sysapi.JszQuery, limit in
 	return a
 }
 
-// filterDetail returns the requested part of a stream's details, which it does not change.
+// filterDetail returns a copy of a stream's details with only the requested parts.
 func filterDetail(whole *sysapi.JszStream, q *sysapi.JszQuery) *sysapi.JszStream {
 	d := *whole
 	if !q.Conf {

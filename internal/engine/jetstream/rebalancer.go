@@ -69,13 +69,13 @@ func (rb *rebalancer) transfer(p *partition.Partition, node consensus.Node) bool
 	return true
 }
 
-// leaderTransfer is a stream that was handed over to another server.
+// leaderTransfer records where and when a stream was handed over.
 type leaderTransfer struct {
 	to consensus.Node
 	at time.Time
 }
 
-// transferBackoff is for how long a stream stays that was handed over and has come back.
+// transferBackoff is how long a stream that was handed over and came back is not sent to that server again.
 const transferBackoff = 10 * time.Minute
 
 // transferLeaders hands over some streams to each server that leads fewer of the streams that it shares with this one.

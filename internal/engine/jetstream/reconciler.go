@@ -38,9 +38,9 @@ const (
 	rescueAfter = 5 * time.Second // a server that was removed may be restarting, and still have the stream
 )
 
-// convertToGroup prepares a stream whose log is the journal for a group of servers, and closes it. The group begins with the
-// stream's files and an empty log. So the catalog gets the next entry only when the files are complete, and the stream
-// accepts nothing in between. After an error, the stream continues as it was. The caller holds changing.
+// convertToGroup prepares a stream whose log is the journal for a group of servers, and closes it. The group begins with
+// the stream's files and an empty log. So the catalog gets the next assignment only when the files are complete, and the
+// stream accepts nothing in between. After an error, the stream continues as it was. The caller holds changing.
 func (rc *reconciler) convertToGroup(have, next *meta.Assignment) error {
 	err := rc.closeAfter(have, func(r *replica.Replica) error {
 		if err := r.Flush(); err != nil {
@@ -70,10 +70,10 @@ func (rc *reconciler) adviseLeader(g *metagroup.Group, advised uint64) uint64 {
 	return status.Term
 }
 
-// reconcileMembers changes the members of the groups that this server leads, if the roster wants different ones.
+// reconcileMembers changes the members of the groups that this server leads, if the metadata specifies others.
 func (rc *reconciler) reconcileMembers(ctx context.Context, g *metagroup.Group) {
 	changing := rc.env.Select(func(p *partition.Partition) bool { return p.IsLeader() && p.Replicated() && !p.Group.MembersSettled() })
-	noQuorum := false // most servers cannot be reached
+	noQuorum := false // the meta group has no majority
 	for _, p := range changing {
 		a := p.Assignment()
 		done, err := p.Group.ReconcileMembers(a.Replicas)
@@ -81,7 +81,7 @@ func (rc *reconciler) reconcileMembers(ctx context.Context, g *metagroup.Group) 
 			continue // it is tried again soon
 		}
 		if len(a.Leaving) > 0 || a.Move != nil {
-			if noQuorum { // the others would only have to wait, too
+			if noQuorum { // this proposal would time out, too
 				continue
 			}
 			if err := g.Propose(ctx, &meta.Command{Settled: &meta.Settled{Stream: a.ID, Revision: a.Revision}}); err != nil {
@@ -93,7 +93,7 @@ func (rc *reconciler) reconcileMembers(ctx context.Context, g *metagroup.Group) 
 	}
 }
 
-// Reconcile makes a stream on this server match the roster.
+// Reconcile makes a stream on this server match the metadata.
 func (rc *reconciler) Reconcile(ctx context.Context, g *metagroup.Group, id journal.ID) error {
 	rc.changing.Lock() // otherwise Enable may open the stream at the same time
 	if rc.member.Group() != g {
@@ -108,8 +108,7 @@ func (rc *reconciler) Reconcile(ctx context.Context, g *metagroup.Group, id jour
 	return err
 }
 
-// reconcile is Reconcile without notifying the others, which have to know which replicas are removed. The caller holds
-// changing.
+// reconcile is Reconcile without the proposal that reports the removed replicas. The caller holds changing.
 func (rc *reconciler) reconcile(g *metagroup.Group, id journal.ID) (removed []consensus.Node, err error) {
 	want, have, self := g.Stream(id), rc.catalog.Get(id), rc.env.Net.Self
 	if have != nil && have.IsUnrelatedTo(want, self, g.Upgraded() && !g.IsRemoved(self)) {
@@ -145,7 +144,8 @@ func (rc *reconciler) reconcile(g *metagroup.Group, id journal.ID) (removed []co
 	return removed, rc.serveStream(g, have, want, rescued)
 }
 
-// recordAssignment writes a stream's new entry to the catalog. If the stream must be opened in another way, it is closed.
+// recordAssignment writes a stream's new assignment to the catalog. If the stream must be opened in another way, it is
+// closed.
 func (rc *reconciler) recordAssignment(g *metagroup.Group, have, want *meta.Assignment, rescued bool) error {
 	if have != nil && !have.Deleted && have.InitialVoters == nil && want.InitialVoters != nil {
 		if err := rc.convertToGroup(have, g.Stamp(*want)); err != nil || want.Aside == "" {
@@ -161,7 +161,7 @@ func (rc *reconciler) recordAssignment(g *metagroup.Group, have, want *meta.Assi
 	return rc.catalog.Put(g.Stamp(*want))
 }
 
-// serveStream opens a stream that the catalog lists, or passes the entry to the stream if that is open.
+// serveStream opens a stream that the catalog lists, or passes it the assignment if it is open.
 func (rc *reconciler) serveStream(g *metagroup.Group, have, want *meta.Assignment, rescued bool) error {
 	t := rc.env.Tenant(want.Account)
 	if t == nil || t.Limits() == nil {
@@ -173,7 +173,7 @@ func (rc *reconciler) serveStream(g *metagroup.Group, have, want *meta.Assignmen
 	delete(rc.unopened, want.ID)
 	p := t.Partition([]byte(want.Config.Name))
 	if p != nil && p.ID != want.ID { // the name has been reused
-		if _, err := rc.reconcile(g, p.ID); err != nil { // reconcile will handle that one, too
+		if _, err := rc.reconcile(g, p.ID); err != nil { // the old stream has to go first
 			return err
 		}
 		if p = t.Partition([]byte(want.Config.Name)); p != nil {
@@ -187,7 +187,7 @@ func (rc *reconciler) serveStream(g *metagroup.Group, have, want *meta.Assignmen
 	p, err := t.Load(want, nil)
 	t.Add(p) // if it is offline, it reports what is wrong, as after a restart
 	if err != nil {
-		if !replica.IsDamage(err) { // otherwise a copy repairs it
+		if !replica.IsDamage(err) { // otherwise a snapshot repairs it
 			rc.unopened[want.ID] = p
 		}
 		return fmt.Errorf("stream %q of account %q is offline: %w", want.Config.Name, want.Account, err)
@@ -196,15 +196,15 @@ func (rc *reconciler) serveStream(g *metagroup.Group, have, want *meta.Assignmen
 	if rescued {
 		rc.tasks.Go("what is left", p.Group.LogRescue)
 	}
-	begins := want.Revision == 0 || have != nil && have.InitialVoters == nil // the group
+	begins := want.Revision == 0 || have != nil && have.InitialVoters == nil // the stream's Raft group is new
 	if l := p.Log(); l != nil && begins && want.InitialVoters[uint64(want.ID)%uint64(len(want.InitialVoters))] == *want.ReplicaOn(rc.env.Net.Self) {
 		rc.tasks.Go("first election", l.Campaign) // clients are waiting for it
 	}
 	return nil
 }
 
-// removeLocal removes everything that this server has of a stream. It is only for a replica that the roster has listed,
-// and that a command has deleted or moved away: see IsUnrelatedTo.
+// removeLocal removes everything that this server has of a stream. It is only for a replica that the metadata has
+// listed, and that a command has deleted or moved away: see IsUnrelatedTo.
 func (rc *reconciler) removeLocal(have *meta.Assignment) error {
 	delete(rc.unopened, have.ID)
 	deleted := *have
@@ -222,8 +222,7 @@ func (rc *reconciler) removeLocal(have *meta.Assignment) error {
 	return rc.discard(&deleted)
 }
 
-// Abandon is called on a server that was considered lost and removed, but has come back: others serve these
-// streams now.
+// Abandon implements metagroup.Host. This server was considered lost and removed, but has come back.
 func (rc *reconciler) Abandon(lost []journal.ID) {
 	for _, id := range lost {
 		p := rc.env.Partition(id)
@@ -280,8 +279,8 @@ func (rc *reconciler) maintain(ctx context.Context, g *metagroup.Group) {
 	}
 }
 
-// rescueStreams makes streams continue that have lost most of their replicas for good. Any server that has one of the
-// remaining replicas does that.
+// rescueStreams lets streams continue that have lost their majority for good. Any server that has one of the remaining
+// replicas does that.
 func (rc *reconciler) rescueStreams(ctx context.Context, g *metagroup.Group) {
 	since := map[*partition.Partition]time.Time{}
 	lost := func(p *partition.Partition) bool { return g.Losses.QuorumLost(p.Assignment(), p.Log()) }

@@ -14,8 +14,8 @@ import (
 	"dunlin/internal/engine/replica"
 )
 
-// moveOutOfJournal moves the commands of a stopped stream out of the journal. Logs that several servers share stay, because this
-// server has confirmed them to the others.
+// moveOutOfJournal moves the commands of a stopped stream out of the journal. Replicated logs stay, because this server
+// has confirmed them to the others.
 func (e *Engine) moveOutOfJournal(id journal.ID) {
 	if a := e.catalog.Get(id); a != nil && a.InitialVoters != nil {
 		return
@@ -146,7 +146,7 @@ func (e *Engine) closeAfter(have *meta.Assignment, last func(*replica.Replica) e
 	return err
 }
 
-// drop ends a deleted stream, and removes its data.
+// drop closes a deleted stream, and removes its data.
 func (e *Engine) drop(p *partition.Partition) {
 	p.Tenant.Forget(p)
 	p.Delete()

@@ -78,7 +78,7 @@ func (x *storedExchange) send(tenants []*partition.Tenant, others []consensus.No
 }
 
 // isReporter reports whether this server has the first complete replica of a stream among those that are up. Unlike the
-// leader, that one hardly ever changes, so a stream is not counted twice during an election.
+// leader, that replica hardly ever changes, so a stream is not counted twice during an election.
 func (x *storedExchange) isReporter(a *meta.Assignment, others []consensus.Node) bool {
 	replicas := a.Replicas
 	if a.Move != nil {

@@ -13,14 +13,14 @@ import (
 	"dunlin/internal/engine/peerrpc"
 )
 
-// promise is given to a server that wants to begin a meta group: until that server has given up, this one neither
-// begins nor joins another group. Otherwise, two groups could begin, each with most of the servers.
+// promise is given to a server that wants to start a meta group: until that server gives up, this one neither starts nor
+// joins another group. Otherwise, two groups could start, each with a majority of the servers.
 type promise struct {
 	To    consensus.Node `json:"to"`
 	Group journal.ID     `json:"group"`
 }
 
-// Time limits for beginning a group.
+// Time limits for starting a group.
 const (
 	pollEvery = 200 * time.Millisecond
 	// The time that the others have to agree doubles with each attempt, because it takes them a round trip and two syncs.
@@ -38,10 +38,10 @@ type bootstrapMsg struct {
 type step uint8
 
 const (
-	stepAsk   step = iota // a server to begin the group together
-	stepAgree             // to that
-	stepQuery             // asks whether the group will still begin
-	stepAbort             // the group will not begin
+	stepAsk   step = iota // asks a server to start the group together
+	stepAgree             // answers stepAsk
+	stepQuery             // asks whether the group will still start
+	stepAbort             // the group will not start
 )
 
 // invitation tells a server to which group it belongs from now on.
@@ -49,18 +49,18 @@ type invitation struct {
 	From          consensus.Node   `json:"from"`
 	Group         journal.ID       `json:"group"`
 	InitialVoters []consensus.Node `json:"founders"`
-	// Instead is the group that the server belongs to now, which has become part of the new one.
+	// Instead is the server's current group, which Group has absorbed or replaced.
 	Instead journal.ID `json:"instead,omitempty"`
-	// Leaderless: it is meant for a server whose group has no leader, because most of that group was lost.
+	// Leaderless restricts the invitation to a server whose group has no leader, because it lost its majority.
 	Leaderless bool `json:"leaderless,omitempty"`
-	// Removed: the server was permanently removed from the group. It must not join any.
+	// Removed means that the server was removed for good, and must not join any group.
 	Removed bool `json:"removed,omitempty"`
 	// Lost are streams that have continued without the server, which was removed.
 	Lost []journal.ID `json:"lost,omitempty"`
 }
 
-// bootstrap makes this server belong to a meta group: one that it is invited to, or one that it begins with others of its
-// cluster. The server with the smallest number begins it, once most of the servers in the configuration are up.
+// bootstrap makes this server belong to a meta group: one that it is invited to, or one that it starts with others of
+// its cluster. The server with the smallest number starts it, once a majority of the configured servers are up.
 func (m *Member) bootstrap(ctx context.Context) {
 	polls := 0 // how often this server has waited for others, although there were enough
 	timeout := bootstrapWaitMin
@@ -91,8 +91,8 @@ func (m *Member) bootstrap(ctx context.Context) {
 	}
 }
 
-// expectsInvitation reports whether another cluster will probably invite this server: one that it is not connected to yet, or the
-// first one by name if all begin at the same time.
+// expectsInvitation reports whether another cluster will probably invite this server: one that it is not connected to
+// yet, or the first one by name if all start at the same time.
 func (m *Member) expectsInvitation(all []peerrpc.Peer) bool {
 	own, clusters := m.Describe().Cluster, map[string]bool{}
 	for _, p := range all {
@@ -140,7 +140,7 @@ func (m *Member) startGroup(ctx context.Context, local []peerrpc.Peer, timeout t
 		return m.joinGroup(&identity{Node: m.net.Self, Meta: group, InitialVoters: voters})
 	}
 	m.joining.Unlock()
-	m.mu.Lock() // a server has gone, or has given its promise to another one; gather tries again
+	m.mu.Lock() // a server has gone, or is promised to another one; bootstrap tries again
 	m.starting = 0
 	m.mu.Unlock()
 	broadcast(stepAbort)
@@ -154,8 +154,7 @@ func (m *Member) promisedTo() consensus.Node {
 	return m.promised.To
 }
 
-// promise returns false if another server already has the promise. That server may have given up without this one being
-// told.
+// promise records p. It returns false if another server has the promise, and asks that server whether it has given up.
 func (m *Member) promise(p promise) (bool, error) {
 	m.joining.Lock()
 	defer m.joining.Unlock()
@@ -184,7 +183,7 @@ func (m *Member) releasePromise(p promise) error {
 	return m.saveIdentity(&identity{Node: m.net.Self})
 }
 
-// receiveBootstrap handles a message of another server from before there is a group.
+// receiveBootstrap handles a bootstrapMsg.
 func (m *Member) receiveBootstrap(body []byte) error {
 	var p bootstrapMsg
 	if err := json.Unmarshal(body, &p); err != nil {
@@ -198,7 +197,7 @@ func (m *Member) receiveBootstrap(body []byte) error {
 	if mine && p.Step == stepAgree {
 		select {
 		case m.agreed <- p.From:
-		default: // it has already said so
+		default: // a repeated answer
 		}
 	}
 	m.mu.Unlock()
@@ -219,8 +218,8 @@ func (m *Member) receiveBootstrap(body []byte) error {
 	return nil
 }
 
-// receiveInvitation handles an invitation to a group. A server that belongs to a group accepts no other, unless its own group has
-// joined that one.
+// receiveInvitation handles an invitation to a group. A server that belongs to a group accepts no other, unless its own
+// group has joined that one.
 func (m *Member) receiveInvitation(body []byte) error {
 	var in invitation
 	if err := json.Unmarshal(body, &in); err != nil || in.Group == 0 || len(in.InitialVoters) == 0 {

@@ -19,7 +19,7 @@ import (
 	"dunlin/internal/proto/sysapi"
 )
 
-// Group is this server's part in the meta group, which keeps the roster. Each member of the group is a server.
+// Group is this server's part in the meta group, which replicates the metadata. Each member of the group is a server.
 type Group struct {
 	Placer Placer
 	Losses Losses
@@ -36,8 +36,8 @@ type Group struct {
 	log           *consensus.Log
 	leads         atomic.Bool
 	ledSince      atomic.Int64 // Unix time in ns
-	version       atomic.Int64 // the roster's level, for goroutines that must not wait for mu
-	caughtUp      atomic.Bool  // see learned
+	version       atomic.Int64 // state.Version, for goroutines that must not wait for mu
+	caughtUp      atomic.Bool  // see CaughtUp
 
 	admitting sync.Mutex // held while the leader checks a command and appends it
 
@@ -46,8 +46,8 @@ type Group struct {
 
 	mu           sync.Mutex
 	state        meta.State
-	at           journal.Position // of the last order that was applied
-	reconciledTo uint64           // up to here, this server has already carried out newer orders than the roster shows
+	at           journal.Position // of the last applied command
+	reconciledTo uint64           // the catalog already reflects the commands up to this index
 	members      consensus.Members
 	changed      bool // since the file was last written
 	waiting      map[uint64]chan error
@@ -55,12 +55,12 @@ type Group struct {
 	dirty        map[journal.ID]bool // streams that reconcile has to check
 
 	failed    error
-	mergeSeen time.Time // see meets
+	mergeSeen time.Time // the last sign of a merge; see IsMerging
 
-	wake chan struct{} // has one place: touched has something
+	wake chan struct{} // signals that dirty is not empty
 }
 
-// openGroup makes this server take part in the meta group. Decisions from the time when it was away arrive later.
+// openGroup makes this server take part in the meta group. The commands that it has missed arrive later.
 func openGroup(m *Member, id *identity) (*Group, error) {
 	g := &Group{
 		member: m, net: m.net, tasks: m.Tasks.Child("meta"), ID: id.Meta, initialVoters: id.InitialVoters, formerGroups: id.Left, members: consensus.Members{Voters: id.InitialVoters}, state: meta.NewState(),
@@ -76,7 +76,7 @@ func openGroup(m *Member, id *identity) (*Group, error) {
 	return g, g.openLog()
 }
 
-// leave stops this server from taking part: the group has become part of another one.
+// leave stops this server from taking part, because it continues in another group.
 func (g *Group) leave() {
 	g.saving.Lock()
 	g.replaced = true
@@ -96,13 +96,13 @@ func (g *Group) IsLeader() bool { return g.leads.Load() }
 // LedSince is when this server last became or ceased to be the meta leader, as a Unix time in ns.
 func (g *Group) LedSince() int64 { return g.ledSince.Load() }
 
-// openLog takes part in the log, from the position that was applied.
+// openLog joins the Raft log at the applied position.
 func (g *Group) openLog() error {
 	log, err := g.net.Groups.Open(g.ID, consensus.Saved{Self: g.net.Self, Members: g.members, Applied: g.at}, g)
 	if err != nil {
 		return fmt.Errorf("the list of servers and streams: %w", err)
 	}
-	if g.log == nil { // after a copy, it already exists
+	if g.log == nil { // after a snapshot, it already exists
 		g.log = log
 	}
 	return nil
@@ -157,8 +157,8 @@ func (g *Group) Committed(at journal.Position, body []byte) {
 	}
 }
 
-// advance records how far the roster has caught up. After a restart, a server reads orders again that it has already
-// carried out. It waits until it has read the last one, otherwise it would mistake later streams for others.
+// advance records the applied position. After a restart, a server replays commands that it has already reconciled.
+// Reconciling waits for the last of them; otherwise it would mistake later streams for earlier ones.
 func (g *Group) advance(at journal.Position) {
 	if g.at.Index < g.reconciledTo && at.Index >= g.reconciledTo {
 		g.wakeReconciler()
@@ -166,7 +166,7 @@ func (g *Group) advance(at journal.Position) {
 	g.at, g.changed = at, true
 }
 
-// wakeReconciler makes reconcile check the touched streams.
+// wakeReconciler makes reconcile check the dirty streams.
 func (g *Group) wakeReconciler() {
 	select {
 	case g.wake <- struct{}{}:
@@ -190,9 +190,10 @@ func (g *Group) Failed(err error) {
 	g.member.Log.Error(fmt.Sprintf("This server no longer takes part in decisions about streams, until it is restarted: %v", err))
 }
 
+// ReconcileRetry is how soon a stream is reconciled again after an error.
 const ReconcileRetry = 10 * time.Second
 
-// reconcile makes the streams of this server match the roster, whenever that has changed.
+// reconcile makes the streams of this server match the metadata whenever it changes.
 func (g *Group) reconcile(ctx context.Context) {
 	retry := time.NewTimer(0) // for what has failed, for example because the disk was full
 	defer retry.Stop()
@@ -225,12 +226,12 @@ func (g *Group) reconcile(ctx context.Context) {
 	}
 }
 
-// Wrote reports whether an entry of the catalog comes from this group's roster. The first version did not record that.
+// Wrote reports whether an assignment in the catalog comes from this group. The first version did not record that.
 func (g *Group) Wrote(a *meta.Assignment) bool {
 	return a.MetaGroup == g.ID || a.MetaGroup == 0 && g.formerGroups == nil
 }
 
-// Stamp is an entry for the catalog, with the position in the log that the roster has reached.
+// Stamp returns an assignment for the catalog, marked with this group and its applied index.
 func (g *Group) Stamp(a meta.Assignment) *meta.Assignment {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -238,7 +239,7 @@ func (g *Group) Stamp(a meta.Assignment) *meta.Assignment {
 	return &a
 }
 
-// maintain keeps the roster up to date, and the groups as it specifies. It also invites new servers.
+// maintain invites other servers and, on the leader, keeps the list of servers and the voters up to date.
 func (g *Group) maintain(ctx context.Context) {
 	ticker := time.NewTicker(pollEvery)
 	defer ticker.Stop()

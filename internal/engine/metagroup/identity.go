@@ -21,10 +21,10 @@ const (
 // disk is a new server.
 type identity struct {
 	Node consensus.Node `json:"node"`
-	// Meta is the server's meta group, 0 while there is none, and Founders are the members with which the group began.
+	// Meta is the server's meta group, 0 while there is none, and InitialVoters are the members that started it.
 	Meta          journal.ID       `json:"meta,omitempty"`
 	InitialVoters []consensus.Node `json:"founders,omitempty"`
-	// Left are groups that it belonged to before. They have become part of others.
+	// Left are the server's former groups, which others have absorbed or replaced.
 	Left []journal.ID `json:"left,omitempty"`
 	// Promised is only used by a server that belongs to no group yet.
 	Promised promise `json:"promised,omitzero"`
@@ -45,7 +45,7 @@ func (m *Member) loadIdentity(node consensus.Node) (*identity, error) {
 	return id, m.saveIdentity(id)
 }
 
-// CheckAlone refuses a folder whose streams are shared with other servers: on its own, this server would miss their
+// CheckAlone refuses a directory whose streams are shared with other servers: on its own, this server would miss their
 // decisions, and forget its votes.
 func CheckAlone(fsys disk.FS, dir string) error {
 	id := new(identity)

@@ -42,7 +42,7 @@ func (ls *Losses) QuorumLost(a *meta.Assignment, log *consensus.Log) bool {
 }
 
 // WithoutLost is the next revision of a stream, without the lost replicas; nil if none is left. Replicas without a vote
-// start over with a copy, unless there are no others.
+// start over from a snapshot, unless there are no others.
 func (ls *Losses) WithoutLost(have *meta.Assignment, log *consensus.Log) *meta.Assignment {
 	old, status := ls.g.Stream(have.ID), log.Status()
 	if old == nil || old.Deleted || old.Revision != have.Revision {
@@ -90,7 +90,7 @@ func (ls *Losses) WithoutLost(have *meta.Assignment, log *consensus.Log) *meta.A
 	return &next
 }
 
-// confirmWithin is how long a person may take to accept a loss.
+// confirmWithin is how long the operator may take to accept a loss.
 const confirmWithin = 5 * time.Minute
 
 // ConfirmRemoval reports whether the operator has already been told what is lost with a server.
@@ -102,17 +102,17 @@ func (ls *Losses) ConfirmRemoval(server consensus.Node) bool {
 	return warned
 }
 
-// RemovalRisk lists the streams that lose replicas or data if a server never comes back; "" if there is none. Streams that no
-// other server has are already lost.
+// RemovalRisk lists the streams that lose replicas or data if a server never comes back; "" if there is none. Streams
+// that no other server has are already lost.
 func (ls *Losses) RemovalRisk(server consensus.Node) string {
 	if ls.g.net.IsUp(server) {
-		return "" // they can leave it
+		return "" // its streams can still move
 	}
 	var names []string
 	for _, a := range ls.g.Streams() {
 		all := a.Replicas
 		if a.Move != nil {
-			all = a.Move.From // without a leader, they have not changed yet
+			all = a.Move.From // without a leader, the replicas have not changed yet
 		}
 		has := slices.ContainsFunc(all, func(c meta.ReplicaRef) bool { return c.Server == server })
 		left := slices.DeleteFunc(slices.Clone(all), func(c meta.ReplicaRef) bool { return c.Server == server || ls.isGone(c.Server) })

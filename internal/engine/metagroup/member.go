@@ -20,7 +20,7 @@ import (
 	"dunlin/internal/proto/jsapi"
 )
 
-// Host is the server of a member. It carries out what the meta group decides.
+// Host is the server of a member. It reconciles its replicas with the metadata.
 type Host interface {
 	// Locker keeps Reconcile from changing anything, for as long as the member changes its group.
 	sync.Locker
@@ -203,5 +203,5 @@ func (m *Member) warnOnce(node consensus.Node, text string) {
 	}
 }
 
-// fixedGroup is the number of the meta group if the founders are given.
+// fixedGroup is the number of the meta group if the initial voters are given.
 const fixedGroup journal.ID = 3

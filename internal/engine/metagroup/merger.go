@@ -17,22 +17,22 @@ import (
 	"dunlin/internal/proto/jsapi"
 )
 
-// Two groups that meet become one, for example when two clusters that both have streams are connected. The group with
-// the smaller number stays. The other one
+// Two groups that can reach each other merge, for example when two clusters that both have streams are connected. The
+// group with the smaller number stays. The other one
 //
 //  1. asks whether a majority of the first one is up,
-//  2. agrees to join it: from then on, its own roster does not change,
+//  2. agrees to join it: from then on, its own metadata does not change,
 //  3. adds its servers and streams to the first one, and reports when that is complete.
 //
 // Each step can be repeated by any leader. Then the remaining group invites the servers of the other one, whenever it
 // sees one of them. The streams continue all the time, since their groups have their own members.
 
 const (
-	importBytesMax = 256 << 10   // bytes of streams that are added at once, unless a single one has more
+	importBytesMax = 256 << 10   // assignments per import, unless a single one is larger
 	importWaitMin  = time.Second // for the other group to agree; a frame may get lost
 	importWaitMax  = 8 * time.Second
 	inviteWait     = 5 * time.Second // for the other group to invite this server, when everything is done
-	mergeWarnAfter = time.Minute     // until it is reported that two groups are unable to merge
+	mergeWarnAfter = time.Minute     // for two groups to merge, before a warning
 )
 
 // importRequest asks a group to take over streams of the group that is joining it.
@@ -71,7 +71,7 @@ func (mg *merger) run(ctx context.Context) {
 			return
 		case <-ticker.C:
 		}
-		if now := mg.g.IsMerging(); now != merging { // that also changes with time, and with what peers announce
+		if now := mg.g.IsMerging(); now != merging { // IsMerging also changes with time, and with what peers announce
 			merging = now
 			mg.g.net.Changed.Notify()
 		}
@@ -175,7 +175,8 @@ func (mg *merger) extendWait() {
 	mg.g.mergeSeen = time.Now()
 }
 
-// export is the roster in parts. Streams that are being served come first, so that they will also be served there.
+// export returns the metadata in batches. Streams that are being served come first, so that they will also be served
+// there.
 func (mg *merger) export() (batches []*meta.Import) {
 	g := mg.g
 	g.mu.Lock()
@@ -214,7 +215,8 @@ func (mg *merger) importInto(ctx context.Context, into journal.ID, what *meta.Im
 	return errSilent
 }
 
-// requestImport makes one attempt with one server of the other group. If that group has joined another one, any server may know.
+// requestImport makes one attempt with one server of the other group. If that group has joined another one, any server
+// may know.
 func (mg *merger) requestImport(ctx context.Context, wait time.Duration, req *importRequest) error {
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
@@ -238,8 +240,8 @@ func (mg *merger) requestImport(ctx context.Context, wait time.Duration, req *im
 	return err
 }
 
-// receiveImport makes this server's group take over the streams of another group that wants to join it. It returns "", or the
-// reason why that failed.
+// receiveImport makes this server's group take over the streams of another group that wants to join it. It returns "",
+// or the reason why that failed.
 func (m *Member) receiveImport(req *importRequest) string {
 	g := m.Group()
 	if g == nil || !req.What.Valid() || g.ID != req.Into && !g.hasAbsorbed(req.Into) {
@@ -271,7 +273,7 @@ func (g *Group) switchGroup(in *invitation) {
 		defer g.leaving.Store(false)
 		m.joining.Lock()
 		defer m.joining.Unlock()
-		m.Host.Lock() // no decision of the old group is carried out any more
+		m.Host.Lock() // stops reconciling with the old group
 		defer m.Host.Unlock()
 		if m.Group() != g {
 			return

@@ -45,7 +45,7 @@ func (pl *Placer) Evacuate(node consensus.Node) (left int) {
 			continue
 		}
 		if !pl.g.net.IsUp(node) && !slices.ContainsFunc(slices.Concat(old.Replicas, old.Leaving), func(c meta.ReplicaRef) bool { return c.Server != node }) {
-			left++ // there is no other replica to copy
+			left++ // no other replica can send a snapshot
 			continue
 		}
 		_, err := pl.g.Revise(old, func(old *meta.Assignment) (*meta.Assignment, *jsapi.Error) { return pl.Relocate(old, old.Config, node) })
@@ -73,12 +73,12 @@ func (pl *Placer) PlaceNew(a *meta.Assignment, near string) (err *jsapi.Error) {
 	return err
 }
 
-// chooseReplicas chooses the replicas for a stream's new configuration. Replicas that are no longer needed stay until others
-// have taken their place. leave are servers that the stream has to leave.
+// chooseReplicas chooses the replicas for a stream's new configuration. Replicas that are no longer needed stay until
+// others have taken their place. leave are servers that the stream has to leave.
 func (pl *Placer) chooseReplicas(next, old *meta.Assignment, leave ...consensus.Node) *jsapi.Error {
 	self := pl.g.net.Self
 	if limit := pl.g.member.Quota.Limits().Replicated; limit > 0 && max(1, old.Config.Replicas) < min(2, next.Config.Replicas) {
-		loads := pl.loads(old.Config.Storage) // the server that has it may then have one more
+		loads := pl.loads(old.Config.Storage) // the stream becomes replicated, and counts towards its server's limit
 		if slices.ContainsFunc(old.Replicas, func(c meta.ReplicaRef) bool { return loads[c.Server].Replicated >= limit }) {
 			return jsapi.ErrInsufficientResources
 		}
@@ -124,7 +124,7 @@ func (pl *Placer) placeNear(cluster string, config *jsapi.StreamConfig, have []m
 		Replicas: max(1, config.Replicas), Near: cluster, UniqueTag: pl.g.net.UniqueTag,
 		MaxBytes: config.MaxBytes, Reserved: reserved, ReplicatedMax: pl.g.member.Quota.Limits().Replicated,
 	}
-	if len(leave) > 0 { // a stream that has lost a server needs a new one more than the limit matters
+	if len(leave) > 0 { // replacing a lost server matters more than the limit
 		want.ReplicatedMax = 0
 	}
 	if p := config.Placement; p != nil {
@@ -152,7 +152,7 @@ func (pl *Placer) placeNear(cluster string, config *jsapi.StreamConfig, have []m
 	return list, nil
 }
 
-// candidates are the servers that may store streams. Those of other groups may not do so yet. Their load comes from the
+// candidates are the servers that may store streams. Members of other groups may not yet. Their load comes from the
 // metadata, because what they announce is always a little behind.
 func (pl *Placer) candidates(kind jsapi.Storage) (list []placement.Server) {
 	loads, up := pl.loads(kind), map[consensus.Node]bool{}
@@ -212,8 +212,8 @@ func (pl *Placer) budget(a *meta.Assignment) *meta.Budget {
 	return b
 }
 
-// PlaceRestored chooses the servers for a restored stream as for a new one, and repeats its earlier choice. The stream
-// begins with one replica on this server; the others copy that one, and may replace it.
+// PlaceRestored chooses the servers for a restored stream as for a new one, keeping any earlier choice. The stream
+// begins with one replica on this server; the others get a snapshot of it, and may replace it.
 func (pl *Placer) PlaceRestored(next *meta.Assignment, near string) *jsapi.Error {
 	replicas, err := pl.placeNear(near, next.Config, next.Replicas, 0)
 	if err != nil {
@@ -231,13 +231,13 @@ func (pl *Placer) PlaceRestored(next *meta.Assignment, near string) *jsapi.Error
 	return nil
 }
 
-// restoreReplicaCounts gives streams their full number of replicas as soon as there are servers for them: streams that were
-// rescued, and streams with a replica on a server that was removed before another one could replace it.
+// restoreReplicaCounts gives streams their full number of replicas as soon as there are servers for them: streams that
+// were rescued, and streams with a replica on a server that was removed before another one could replace it.
 func (pl *Placer) restoreReplicaCounts() {
 	for _, old := range pl.g.Streams() {
 		lost := pl.removedServers(old)
 		rescued := old.Rescue != nil && old.Move == nil && len(old.Replicas) < old.Config.Replicas
-		if !rescued && (lost == nil || 2*len(lost) >= len(old.Replicas)) { // most are lost: see surviving
+		if !rescued && (lost == nil || 2*len(lost) >= len(old.Replicas)) { // without a majority, see Losses.WithoutLost
 			continue
 		}
 		_, _ = pl.g.Revise(old, func(old *meta.Assignment) (*meta.Assignment, *jsapi.Error) {
@@ -259,6 +259,7 @@ func (pl *Placer) removedServers(a *meta.Assignment) (servers []consensus.Node) 
 // restoreEvery is how often the meta leader looks for streams that lack replicas.
 const restoreEvery = time.Second
 
+// oneIf converts a condition to 1 or 0.
 func oneIf(is bool) int {
 	if is {
 		return 1

@@ -23,9 +23,10 @@ const (
 	proposeRetry = time.Second
 )
 
+// ErrNoQuorum means that a command was not committed in time. It may still be committed later.
 var ErrNoQuorum = errors.New("most of the servers that manage streams cannot be reached; check whether it was done")
 
-// Propose makes the servers agree on an order, and returns when this server knows the result.
+// Propose makes the servers agree on a command, and returns when this server knows the result.
 func (g *Group) Propose(ctx context.Context, cmd *meta.Command) error {
 	g.mu.Lock()
 	cmd.RequestID, cmd.Group, cmd.After = rand.Uint64(), g.ID, g.at.Index
@@ -73,8 +74,8 @@ func (g *Group) tryPropose(ctx context.Context, cmd *meta.Command, body []byte, 
 	return sent
 }
 
-// send passes an order to the log, on this server or on the one that leads it. It returns false if there is no
-// leader, as far as this server knows.
+// send passes a command to the log, on this server or on the one that leads it. It returns false if there is no leader,
+// as far as this server knows.
 func (g *Group) send(cmd *meta.Command, body []byte) bool {
 	if g.IsLeader() {
 		return g.admit(cmd, body) == nil
@@ -83,7 +84,7 @@ func (g *Group) send(cmd *meta.Command, body []byte) bool {
 	return to != 0 && to != g.net.Self && g.net.Send(to, append([]byte{peerrpc.FrameCommand}, body...))
 }
 
-// receiveCommand handles an order that another server has given.
+// receiveCommand handles a command that another server has proposed.
 func (g *Group) receiveCommand(body []byte) error {
 	cmd := new(meta.Command)
 	if err := json.Unmarshal(body, cmd); err != nil {
@@ -167,8 +168,9 @@ func (g *Group) Revise(old *meta.Assignment, how func(old *meta.Assignment) (*me
 	}
 }
 
-// RaiseRevision raises the revision of an entry that was just updated above the one in the stream's log, so that the update
-// takes effect. The log is only ahead if the roster has lost revisions: in a rescue, or when the stream was renumbered.
+// RaiseRevision raises the revision of an assignment that was just updated above the one in the stream's log, so that
+// the update takes effect. The log is only ahead if the metadata has lost revisions: in a rescue, or when the stream was
+// renumbered.
 func (g *Group) RaiseRevision(a *meta.Assignment, logged uint64) (_ *meta.Assignment, err error) {
 	for err == nil && a.SettingsRevision() <= logged {
 		a, err = g.Revise(a, func(old *meta.Assignment) (*meta.Assignment, *jsapi.Error) {

@@ -10,7 +10,7 @@ import (
 	"dunlin/internal/proto/jsapi"
 )
 
-// CatchUp returns when the roster has every order that was committed before the call. It returns false if no leader
+// CatchUp returns when the metadata has every command that was committed before the call. It returns false if no leader
 // confirms that in time.
 func (g *Group) CatchUp(ctx context.Context) bool {
 	done := make(chan bool, 1)
@@ -24,10 +24,10 @@ func (g *Group) CatchUp(ctx context.Context) bool {
 }
 
 // A server that starts with an empty disk is a new member, and the replicas that its name had still belong to the old
-// one. Until they have been replaced, their streams have one copy fewer, and no other server may be stopped.
+// one. Until they have been replaced, their streams have one replica fewer, and no other server may be stopped.
 
-// CaughtUp reports whether this server has caught up with the roster since it started. Before that, it cannot tell what
-// it is missing. An answer that arrives after ctx has ended counts for the next call.
+// CaughtUp reports whether this server has caught up with the metadata since it started. Until then, it cannot tell
+// which replicas it lacks. An answer that arrives after ctx has ended counts for the next call.
 func (g *Group) CaughtUp(ctx context.Context) bool {
 	if g.caughtUp.Load() {
 		return true
@@ -52,6 +52,7 @@ func (g *Group) Upgraded() bool {
 	return g.version.Load() >= meta.Version
 }
 
+// Stream returns the assignment with an ID, which may be that of a deleted stream, or nil.
 func (g *Group) Stream(id journal.ID) *meta.Assignment {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -64,25 +65,28 @@ func (g *Group) Streams() []*meta.Assignment {
 	return list
 }
 
+// Lookup returns the stream with a name, or nil.
 func (g *Group) Lookup(account, name string) *meta.Assignment {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.state.Lookup(account, name)
 }
 
+// List returns the streams of an account.
 func (g *Group) List(account string) []*meta.Assignment {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.state.List(account)
 }
 
-// Server is the roster's entry for a server, nil if there is none.
+// Server returns a server of the metadata, or nil.
 func (g *Group) Server(node consensus.Node) *meta.Server {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.state.Servers[node]
 }
 
+// Servers returns the servers of the metadata, in no particular order.
 func (g *Group) Servers() (list []*meta.Server) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -92,8 +96,8 @@ func (g *Group) Servers() (list []*meta.Server) {
 	return list
 }
 
-// FindServer returns a server by its name, or by the number that users see. A server that has lost its disk leaves another
-// one with its name in the roster; up says which of the two to return.
+// FindServer returns a server by its name, or by its peer ID. A server that has lost its disk leaves another one with
+// its name in the metadata; up says which of the two to return.
 func (g *Group) FindServer(q *jsapi.ServerPeerRequest, up bool) (found *meta.Server) {
 	for _, s := range g.Servers() {
 		switch {

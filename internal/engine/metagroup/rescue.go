@@ -23,8 +23,10 @@ var (
 	errMerging = errors.New("the servers are about to join others; connect these again")
 )
 
-// Rescue makes the remaining servers continue, if there are as many as the operator says. It returns how many were
-// needed before.
+// Rescue lets the remaining servers continue without a majority, if at least quorum of them answer. It returns the
+// previous quorum. The server with the longest log starts a new group with its metadata. The others join that group, and
+// so would the old group if it came back, because its number is larger. Streams that have lost their majority continue
+// once the lost servers are removed: see Losses.WithoutLost.
 func (g *Group) Rescue(ctx context.Context, quorum int) (needed int, err error) {
 	m, voters := g.member, g.log.Status().Members.Voters
 	needed = len(voters)/2 + 1
@@ -108,13 +110,13 @@ func (m *Member) answerRescue(_ consensus.Node, q *rescueRequest) (r rescueRespo
 	return r
 }
 
-// startRescueGroup makes this server begin a group that continues where the last one ended. After a crash, either the old or
-// the new group exists: see rescued.
+// startRescueGroup makes this server start a group that continues where the last one ended. After a crash, either the
+// old or the new group exists: see finishRescue.
 func (g *Group) startRescueGroup() error {
 	m := g.member
 	m.joining.Lock()
 	defer m.joining.Unlock()
-	m.Host.Lock() // no decision of the old group is carried out any more
+	m.Host.Lock() // stops reconciling with the old group
 	defer m.Host.Unlock()
 	if m.Group() != g {
 		return nil // another server was faster
@@ -138,7 +140,7 @@ func (g *Group) startRescueGroup() error {
 	return nil
 }
 
-// rescueState is the roster for a group that continues without a majority. It includes all orders that this server
+// rescueState is the metadata for a group that continues without a majority. It includes all commands that this server
 // has, because some of them may have been committed without this server knowing.
 func (g *Group) rescueState() (*savedState, error) {
 	g.mu.Lock()
@@ -173,7 +175,7 @@ func (g *Group) rescueState() (*savedState, error) {
 	}, err
 }
 
-// continues reports whether this group has replaced another one that had lost most of its servers.
+// continues reports whether this group has replaced another one that had lost its majority.
 func (g *Group) continues(group journal.ID) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -189,12 +191,13 @@ func groupIDBelow(id journal.ID) journal.ID {
 	return reserved + journal.ID(rand.Uint64N(uint64(id)-reserved))
 }
 
-// afterRescue is the server's identity when it continues with a roster that it has written.
+// afterRescue is the server's identity when it continues with the metadata that it has saved.
 func (id *identity) afterRescue(saved *savedState) *identity {
 	return &identity{Node: id.Node, Meta: saved.Group, InitialVoters: saved.Members.Voters, Left: append(slices.Clone(id.Left), id.Meta)}
 }
 
-// finishRescue completes a rescue that a crash has interrupted after the roster was written, but before the identity was.
+// finishRescue completes a rescue that a crash has interrupted after the metadata was written, but before the identity
+// was.
 func (m *Member) finishRescue(id *identity) (*identity, error) {
 	saved := new(savedState)
 	if err := disk.ReadSealed(m.FS, filepath.Join(m.Dir, metaFile), metaMagic, saved); err != nil || saved.Instead == 0 || saved.Instead != id.Meta || saved.Members == nil {

@@ -28,7 +28,7 @@ type savedState struct {
 	At      journal.Position   `json:"at"`
 	Members *consensus.Members `json:"members"`
 	State   json.RawMessage    `json:"roster"`
-	// Instead is the group that had the roster before it lost most of its servers.
+	// Instead is the group that had the metadata until it lost its majority.
 	Instead journal.ID `json:"instead,omitempty"`
 }
 
@@ -54,7 +54,7 @@ func (g *Group) load() error {
 	return err
 }
 
-// snapshot returns the content of the file.
+// snapshot returns the content of the file. The caller holds mu.
 func (g *Group) snapshot() (*savedState, error) {
 	text, err := json.Marshal(&g.state)
 	members := g.members
@@ -107,7 +107,7 @@ func (g *Group) Behind(l *consensus.Log, to consensus.Node) {
 	})
 }
 
-// receiveSnapshot makes this server continue from the roster of another one.
+// receiveSnapshot makes this server continue from another server's snapshot.
 func (g *Group) receiveSnapshot(ctx context.Context, text []byte) error {
 	saved := new(savedState)
 	if err := json.Unmarshal(text, saved); err != nil || saved.Group != g.ID || saved.Members == nil {
@@ -134,7 +134,7 @@ func (g *Group) receiveSnapshot(ctx context.Context, text []byte) error {
 	return errors.Join(err, g.openLog())
 }
 
-// restore continues from a saved roster. All its streams may differ from those of this server.
+// restore continues from saved metadata. All its streams may differ from those of this server.
 func (g *Group) restore(saved *savedState, st meta.State) {
 	g.at, g.members, g.changed = saved.At, *saved.Members, false
 	for id := range st.Streams {

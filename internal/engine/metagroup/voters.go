@@ -23,7 +23,7 @@ type voters struct {
 	lastSeen map[consensus.Node]time.Time // when each member was last up
 }
 
-// registerServers adds the servers that are up to the roster. The leader does that for all.
+// registerServers adds the servers that are up to the metadata.
 func (v *voters) registerServers(ctx context.Context) {
 	g := v.g
 	for _, p := range g.member.liveServers() {
@@ -43,7 +43,7 @@ func (v *voters) registerServers(ctx context.Context) {
 	}
 }
 
-// raiseVersion makes the servers use everything that all of them understand.
+// raiseVersion makes the servers use the current version once all of them support it.
 func (v *voters) raiseVersion(ctx context.Context) {
 	g := v.g
 	g.mu.Lock()
@@ -54,7 +54,7 @@ func (v *voters) raiseVersion(ctx context.Context) {
 	}
 }
 
-// reconcile makes all servers of the roster that are up members of the meta group, and chooses the voters among them.
+// reconcile makes all servers of the metadata that are up members of the meta group, and chooses the voters among them.
 func (v *voters) reconcile() {
 	g := v.g
 	status := g.log.Status()
@@ -92,7 +92,7 @@ func (v *voters) reconcile() {
 		members = append(members, placement.Member{Replica: placement.Replica{Number: n, Server: n}, Voter: voter, Current: peerrpc.IsCurrent(r)})
 	}
 	voters := placement.Voters(deciders)
-	members = slices.DeleteFunc(members, func(d placement.Member) bool { // those that are learners remain learners
+	members = slices.DeleteFunc(members, func(d placement.Member) bool { // a learner that is not chosen stays one
 		return !d.Voter && !slices.Contains(voters, d.Number) && !g.IsRemoved(consensus.Node(d.Number))
 	})
 	var want []placement.Replica

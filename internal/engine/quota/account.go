@@ -20,7 +20,7 @@ func (s *Stored) Count(config *jsapi.StreamConfig, bytes int64) {
 	s[config.Storage][tierOf(config.Replicas)] += bytes
 }
 
-// Add adds other streams.
+// Add adds the bytes of other.
 func (s *Stored) Add(other Stored) {
 	for kind := range other {
 		for tier, bytes := range other[kind] {
@@ -90,13 +90,13 @@ func (a *Account) Left(config *jsapi.StreamConfig) (bytes int64, limited bool) {
 	return bytes / int64(max(1, config.Replicas)), true
 }
 
-// Usage is what one replica of a stream has. Any goroutine may read it.
+// Usage is the size of one replica of a stream. Any goroutine may read it.
 type Usage struct {
 	Msgs, Bytes atomic.Uint64
 	Last        atomic.Uint64 // the sequence of the newest message
 	Consumers   atomic.Int64
 
-	tier int // in which Bytes is counted
+	tier int // the tier in which Bytes is counted
 }
 
 // Count records what a replica stores now, and updates the totals of the account and the server. Only one goroutine at

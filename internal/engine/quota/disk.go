@@ -44,13 +44,13 @@ func (d *Disk) reserve() int64 {
 }
 
 const (
-	// spaceCheckEvery is how long the free space is not checked again: the reserve does not fill up that quickly.
+	// spaceCheckEvery limits how often the free space is checked; the reserve does not fill up that quickly.
 	spaceCheckEvery = int64(10 * time.Millisecond)
-	// dirCheckEvery is how long the folder is assumed to exist after a check.
+	// dirCheckEvery is how long the directory is assumed to exist after a check.
 	dirCheckEvery = int64(time.Second)
 )
 
-// isFull reports that there is no space for messages. If another program has used up the rest, messages accepted
+// isFull reports whether there is no space for messages. If another program has used up the rest, messages accepted
 // earlier wait in memory until they can be written to their segment.
 func (d *Disk) isFull() bool {
 	now := d.Clock.Now()
@@ -97,7 +97,7 @@ func (d *Disk) Stalled(full error) {
 	}
 }
 
-// dirGone reports that the streams' folder was removed, or hidden by a mount. Writes to open files still succeed
+// dirGone reports whether the streams' directory was removed, or hidden by a mount. Writes to open files still succeed
 // then, but the next start would not find them.
 func (d *Disk) dirGone() bool {
 	now := d.Clock.Now()
@@ -136,7 +136,7 @@ func (d *Disk) Refusing(failed error) error {
 // WarnOfSpace warns at startup if the disk is full, or soon will be.
 func (d *Disk) WarnOfSpace() {
 	free, err := d.FS.Free(d.Dir)
-	if err != nil || d.isFull() { // which has reported it
+	if err != nil || d.isFull() { // isFull logs a full disk itself
 		return
 	}
 	if reserve := d.reserve(); free < 2*reserve {

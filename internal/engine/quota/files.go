@@ -17,7 +17,7 @@ type files struct {
 	open  atomic.Int64
 }
 
-// NewFiles limits the files that streams may have open to most; 0: a quarter of the process's limit.
+// NewFiles limits the files that streams may have open; 0 means a quarter of the process's limit.
 func NewFiles(fsys disk.FS, limit int64) *files {
 	return &files{FS: fsys, limit: cmp.Or(limit, disk.FilesMax()/4, math.MaxInt64)}
 }
@@ -47,4 +47,5 @@ func (f countedFile) Close() error {
 	return err
 }
 
+// Scarce reports whether more files are open than the limit allows.
 func (f *files) Scarce() bool { return f.open.Load() > f.limit }

@@ -26,7 +26,7 @@ type Limits struct {
 // Batching limits the atomic batches that clients have begun and not ended; 0 is the default.
 type Batching struct {
 	Open    int // per stream
-	Total   int // in total
+	Total   int // per server
 	Msgs    int // per batch
 	Timeout time.Duration
 }

@@ -112,6 +112,7 @@ func (a *API) answerUsage(_ consensus.Node, q *usageRequest) (r usageResponse) {
 
 var (
 	errAccountPath = errors.New("account name can not contain path separators") // the text of nats-server
+	// ErrAccountBusy refuses a deletion while the account is being reconfigured or is overloaded.
 	ErrAccountBusy = errors.New("the account is getting other limits, or has too much to do; ask again")
 )
 

@@ -32,7 +32,7 @@ const (
 	windowMax     = 32 << 20
 
 	interestWait = 2 * time.Second // for the client to subscribe
-	flowWait     = 5 * time.Second // for the client to confirm something
+	flowWait     = 5 * time.Second // for the client to confirm a chunk
 
 	backupPiece = 256 << 10 // read by the stream's loop at once
 )
@@ -54,7 +54,7 @@ type backup struct {
 
 	mu        sync.Mutex
 	confirmed int
-	woken     chan struct{} // has one place: the client has confirmed something
+	woken     chan struct{} // signals a confirmation
 }
 
 func (r *request) backupStream() {
@@ -138,7 +138,7 @@ func (b *backup) awaitClient(ctx context.Context, listens <-chan struct{}) {
 	}
 }
 
-// send sends the whole archive, and reports the result at the end.
+// send sends the whole archive, followed by a status message.
 func (b *backup) send(ctx context.Context, state *jsapi.StreamState, consumers []*archive.Consumer) error {
 	t := b.p.Tenant
 	b.client = local.New(t.Account, b.p.Tenant.Env.Tasks, "", rand.Uint64())

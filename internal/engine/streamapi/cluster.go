@@ -21,7 +21,7 @@ type clusterRequest struct {
 	g *metagroup.Group
 }
 
-// clusterCalls are about the servers of a cluster.
+// clusterCalls are the handlers that need a meta group.
 var clusterCalls = map[jsapi.Call]func(clusterRequest){
 	jsapi.StreamStepDown:          clusterRequest.stepDownStream,
 	jsapi.ConsumerStepDown:        clusterRequest.stepDownConsumer,
@@ -191,7 +191,7 @@ func (r clusterRequest) removePeer() {
 	}, func(*meta.Assignment) { r.success() })
 }
 
-// revise gives a stream new replicas.
+// revise proposes new replicas for a stream, and calls then unless that fails.
 func (r clusterRequest) revise(old *meta.Assignment, how func(old *meta.Assignment) (*meta.Assignment, *jsapi.Error), then func(next *meta.Assignment)) {
 	next, err := r.g.Revise(old, how)
 	if err != nil {

@@ -68,8 +68,8 @@ func (r *request) mayDeliver(to string) bool {
 	return !strings.HasPrefix(to, "$JS.") && len(r.svc.partitionsStoring(to)) == 0
 }
 
-// setConsumer creates or changes a consumer. barred: the client may not direct deliveries to the requested subject,
-// unless they already go there. It runs in the loop.
+// setConsumer creates or changes a consumer. barred means that the client may not direct deliveries to the requested
+// subject, unless they already go there. It runs in the loop.
 func (r *request) setConsumer(h partition.Handle, q *jsapi.CreateConsumerRequest, unnamed, barred bool) {
 	c := &q.Config
 	identity := jsapi.Identity(r.loop.Assignment().Created)
@@ -81,7 +81,7 @@ func (r *request) setConsumer(h partition.Handle, q *jsapi.CreateConsumerRequest
 		adaptForSourcing(h.Config(), c)
 	}
 	old := h.Consumer(c.Name)
-	again := old != nil && c.Sourcing && c.Durable != "" // a copying stream continues on another subject
+	again := old != nil && c.Sourcing && c.Durable != "" // a sourcing stream continues on another subject
 	scope := h.ConsumerScope(q.Pedantic)
 	var refused *jsapi.Error
 	switch {
@@ -115,8 +115,8 @@ func (r *request) setConsumer(h partition.Handle, q *jsapi.CreateConsumerRequest
 	}
 }
 
-// adaptForSourcing adapts a consumer for another stream that copies this one. If messages are kept until they are
-// acknowledged, the copying stream has to acknowledge them, otherwise those that it has not received yet would be lost.
+// adaptForSourcing adapts a consumer for a stream that mirrors or sources this one. If messages are kept until they are
+// acknowledged, that stream has to acknowledge them, otherwise those that it has not received yet would be lost.
 func adaptForSourcing(origin *jsapi.StreamConfig, c *jsapi.ConsumerConfig) {
 	if origin.Retention == jsapi.RetainLimits {
 		c.Name += "-" + partition.NewID()[:8] // the previous one may still exist

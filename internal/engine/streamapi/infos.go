@@ -41,11 +41,12 @@ func (r *request) awaitInfo(a *meta.Assignment, wait time.Duration, then func(*j
 
 const (
 	infoTimeout = 4 * time.Second // how long the leader of a stream may take to send its info; clients wait for five seconds
-	// infoRetry is when the request is first repeated. It may have been lost, and earlier versions do not hold it.
+	// infoRetry is when the request is first repeated. It may have been lost, and earlier versions do not keep it until
+	// they lead.
 	infoRetry = 100 * time.Millisecond
 )
 
-// These fields ask the leader of a stream to answer once it has a certain revision of the assignment.
+// These headers ask the leader of a stream to answer once it has a certain revision of the assignment.
 const (
 	hdrRevision = "Dunlin-Revision"
 	hdrStreamID = "Dunlin-Stream-Id"

@@ -11,18 +11,19 @@ import (
 	"dunlin/internal/proto/wire"
 )
 
-// hdrResent marks a repeated call, and says how often it was repeated: the leader may change once more.
+// hdrResent marks a repeated call, and counts the repetitions, because the leader may change again.
 const (
 	hdrResent = "Dunlin-Again"
 	resendMax = 3
 )
 
-// idempotent are the calls that may be executed twice: the last leader may have done so before it ended.
+// idempotent are the calls that may be executed twice: the last leader may have done so before it lost the leadership.
 var idempotent = map[jsapi.Call]bool{
 	jsapi.StreamInfoCall: true, jsapi.MsgGet: true, jsapi.ConsumerInfoCall: true, jsapi.ConsumerNames: true, jsapi.ConsumerList: true,
 	jsapi.AccountInfo: true, jsapi.StreamNames: true, jsapi.StreamList: true,
 }
 
+// resend publishes the call again, for the new leader.
 func (r *request) resend() {
 	r.drop()
 	if times := r.headerUint(hdrResent); times < resendMax {
@@ -41,7 +42,7 @@ type arrivedCalls struct {
 // arrived says how a call arrived: from the client, and as a repetition.
 type arrived struct{ first, again bool }
 
-// arrivedMax limits their number, which takes about 2 MB. Further calls are executed twice if they arrive twice.
+// arrivedMax limits the remembered calls to about 2 MB. Further calls are executed twice if they arrive twice.
 const arrivedMax = 1 << 17
 
 var arrivedSeed = maphash.MakeSeed()

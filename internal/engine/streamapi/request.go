@@ -23,10 +23,10 @@ type request struct {
 	who      sublist.Sink // the requester's connection
 	msg      *local.Msg
 	header   []byte               // of the response
-	loop     *partition.Partition // if a stream's loop makes the call; nil: the client's goroutine does
-	deadline time.Time            // see await
+	loop     *partition.Partition // whose loop executes the call; nil on the client's goroutine
+	deadline time.Time            // of the wait for a leader
 	restart  func()               // start; a field, because the table of calls cannot refer to itself
-	counted  bool                 // see repeats
+	counted  bool                 // arrivedCalls has seen it
 	last     bool                 // this server only handles it because it was the last to lead the stream
 }
 
@@ -110,7 +110,7 @@ func (r *request) head(err *jsapi.Error) jsapi.Response {
 	return jsapi.Response{Type: r.to.Call.ResponseType(), Error: err}
 }
 
-// answer sends the response, and reports it to those who audit requests.
+// answer sends the response, and publishes the audit event.
 func (r *request) answer(v any) {
 	text := jsapi.Encode(v)
 	r.audit(text)
@@ -254,7 +254,8 @@ func (r *request) audit(response []byte) {
 // success responds to a call that returns nothing.
 func (r *request) success() { r.answer(&jsapi.Done{Response: r.head(nil), Success: true}) }
 
-// decodeOptional parses a request whose body is optional. Anything that is not JSON counts as missing, as with nats-server.
+// decodeOptional parses a request whose body is optional. Anything that is not JSON counts as missing, as with
+// nats-server.
 func (r *request) decodeOptional(into any) bool {
 	if body := bytes.TrimSpace(r.msg.Payload); len(body) == 0 || body[0] != '{' {
 		return true
@@ -281,7 +282,7 @@ func (r *request) later(answer func(ctx context.Context)) {
 	}
 }
 
-// refusalOf is the error for a client whose order was refused.
+// refusalOf is the error for a client whose command was refused.
 func refusalOf(err error, otherwise *jsapi.Error) *jsapi.Error {
 	var known *jsapi.Error
 	switch {

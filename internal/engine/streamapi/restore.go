@@ -23,10 +23,10 @@ import (
 //
 //  1. It is added to the catalog as a deleted stream. If the server crashes from here on, the next start removes its
 //     files.
-//  2. The client sends the archive in chunks, which go to the stream's folder as they arrive. Each one is answered
+//  2. The client sends the archive in chunks, which go to the stream's directory as they arrive. Each one is answered
 //     once there is room for the next one.
-//  3. An empty chunk ends the archive. The folder gets its only checkpoint.
-//  4. The stream is listed with all others, and opened from the folder as after a restart.
+//  3. An empty chunk ends the archive. The directory gets its only checkpoint.
+//  4. The stream is listed with all others, and opened from the directory as after a restart.
 
 const (
 	// restoreSubject is the prefix of the subjects for chunks; the stream and an id follow.
@@ -52,7 +52,7 @@ type restoreJob struct {
 	by         *request
 	who        jsapi.EventClient
 	begun      time.Time
-	near       string        // the cluster that it belongs to, if there are several
+	near       string        // the client's cluster, where the stream is preferably placed
 	client     *local.Client // receives the chunks
 
 	to      *replica.Restoration
@@ -114,7 +114,7 @@ func (job *restoreJob) check() *jsapi.Error {
 	return dir.Place(s.Tenant, job.assignment, job.near, true)
 }
 
-// begin creates the folder, and returns the subject for the chunks.
+// begin creates the directory, and returns the subject for the chunks.
 func (job *restoreJob) begin() (subj string, err error) {
 	env := job.svc.Env
 	if job.svc.api.restoring.Add(1) > restoresMax {

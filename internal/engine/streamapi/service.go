@@ -61,7 +61,7 @@ func (s *Service) serves() bool { return s.Limits() != nil && !s.Closing.Load() 
 
 // subscribeAPI subscribes to everything that clients send to streams.
 func (s *Service) subscribeAPI() {
-	if s.Limits() != nil && s.Env.Net != nil { // the leader of each stream receives the rest: see reach
+	if s.Limits() != nil && s.Env.Net != nil { // the leader of each stream subscribes to the other calls
 		for _, subj := range jsapi.Managing {
 			s.subscribe(s, subj)
 		}
@@ -94,7 +94,7 @@ func (s *Service) answersAll() bool {
 	return s.Limits() != nil || s.Account.IsSystem && s.Env.Net != nil
 }
 
-// unsubscribeAPI undoes serve.
+// unsubscribeAPI undoes subscribeAPI.
 func (s *Service) unsubscribeAPI() {
 	for _, sub := range s.subs {
 		if s.answersAll() {
@@ -177,11 +177,11 @@ var metadataCalls = []jsapi.Call{
 	jsapi.StreamPeerRemove, jsapi.StreamPeerEvacuate, jsapi.StreamCancelMove, jsapi.AccountStreamMove, jsapi.AccountStreamCancelMove,
 }
 
-// apiCounts count an account's requests, and those that are not answered yet.
+// apiCounts counts an account's answered, failed and open calls.
 type apiCounts struct {
 	total, errors      atomic.Uint64
 	open               atomic.Int64
-	dropped, advisedAt atomic.Int64 // how many were refused since the last event about it, and when that was
+	dropped, advisedAt atomic.Int64 // how many were refused since the last advisory, and when that was
 }
 
 // admit counts a call that is not answered yet. It returns false if too many calls of the account are waiting, for
@@ -224,20 +224,20 @@ func (s *Service) adviseDropped() {
 // Calls that change the list of streams need the consent of the servers. What only the stream's own leader knows, that
 // leader is asked for.
 
-// proposingCalls are the calls for which the servers have to agree on something.
+// proposingCalls are the calls that propose a command to the meta group.
 var proposingCalls = map[jsapi.Call]bool{
 	jsapi.StreamCreate: true, jsapi.StreamUpdate: true, jsapi.StreamDelete: true, jsapi.StreamPeerRemove: true, jsapi.StreamPeerEvacuate: true,
 	jsapi.StreamCancelMove: true, jsapi.ServerRemove: true, jsapi.ServerEvacuate: true, jsapi.AccountStreamMove: true, jsapi.AccountStreamCancelMove: true,
 	jsapi.AccountPurge: true,
 }
 
-// callQueue makes such calls of an account wait for each other, without delaying other calls.
+// callQueue runs an account's proposingCalls one at a time, without delaying other calls.
 type callQueue struct {
 	mu      sync.Mutex
 	waiting []func() // the first one is being executed
 }
 
-// add returns false if the server is shutting down.
+// add queues a call. It returns false if the server is shutting down.
 func (q *callQueue) add(tasks *task.Group, call func()) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -182,7 +182,7 @@ func (r *request) deleteStream() {
 	r.success()
 }
 
-// partitionsStoring are the account's streams that store a subject, or all for "", by name.
+// partitionsStoring returns the local partitions that store a subject, or all for "", sorted by name.
 func (s *Service) partitionsStoring(subj string) []*partition.Partition {
 	list := s.Partitions()
 	slices.SortFunc(list, func(a, b *partition.Partition) int { return strings.Compare(a.Name, b.Name) })

@@ -23,7 +23,7 @@ const (
 )
 
 // await is how every call waits for a leader. It calls decide whenever a server, a leader, the metadata or the interest
-// in the call's subject has changed, until decide returns the next step, or the time is up and the call takes the step
+// in the call's subject has changed, until decide returns the next step, or the time is up and the next step is
 // otherwise.
 func (r *request) await(decide func(*task.Waiter) (next func()), otherwise func()) {
 	if r.deadline.IsZero() {
@@ -114,8 +114,8 @@ func (s *Service) elected(to *jsapi.Address) bool {
 	return !isStreamCall(to) && g != nil && g.Log().Leader() == s.Env.Net.Self && !g.IsLeader()
 }
 
-// holdLeaderless keeps a call that no server answers because there is no leader. Only the client's own server does that, and a
-// server that is about to lead. If there is a leader soon, it sends the call again.
+// holdLeaderless keeps a call that no server answers because there is no leader. Only the client's own server and a
+// server that is about to lead do that. If there is a leader soon, it sends the call again.
 func (s *Service) holdLeaderless(to *jsapi.Address, m *wire.Msg, b *sublist.Batch) bool {
 	if _, server := b.Origin.(sublist.PeerSink); server && !s.elected(to) || len(m.Reply) == 0 || to.Call == jsapi.ConsumerNext || to.Call == jsapi.DirectGet {
 		return false
@@ -182,14 +182,14 @@ func (r *request) awaitRevision() {
 	}, r.drop)
 }
 
-// headerUint returns a field of the request's header; 0 if it is missing or not a number.
+// headerUint returns a header of the request; 0 if it is missing or not a number.
 func (r *request) headerUint(field string) uint64 {
 	n, _ := strconv.ParseUint(string(wire.Field(r.msg.Header, field)), 10, 64)
 	return n
 }
 
-// waitsForLeader reports whether a call should wait for the next leader if there is none. A call that requests another leader
-// should not.
+// waitsForLeader reports whether a call should wait for the next leader if there is none. A call that requests another
+// leader should not.
 func waitsForLeader(to *jsapi.Address, reply int, header []byte) bool {
 	switch to.Call {
 	case jsapi.ConsumerNext, jsapi.DirectGet, jsapi.StreamStepDown, jsapi.ConsumerStepDown:
