@@ -135,6 +135,41 @@ func (c *checker) checkStreams(ctx context.Context, cat *catalog.Catalog) error 
 	return nil
 }
 
+func (c *checker) checkStream(ctx context.Context, a *meta.Assignment) (CheckedStream, error) {
+	found := CheckedStream{Account: a.Account, Name: a.Config.Name, ID: fmt.Sprintf("%016x", uint64(a.ID)), Replicas: max(1, len(a.Replicas))}
+	st, saved, err := store.Open(store.Options{FS: c.fs, Dir: catalog.MessagesDir(c.dir, a.ID)})
+	if err != nil {
+		found.Damage = append(found.Damage, err.Error())
+		return found, nil
+	}
+	defer st.Close()
+	if found.Aside, err = store.Aside(c.fs, catalog.MessagesDir(c.dir, a.ID)); err != nil {
+		return found, err
+	}
+	state := st.State()
+	found.Messages, found.Bytes, found.First, found.Last = state.Msgs, state.Bytes, state.First, state.Last
+	for _, g := range c.journal.Groups() {
+		if g.Group == a.ID && g.Last > saved.Applied {
+			found.Changes = g.Last - saved.Applied
+		}
+	}
+	if a.InitialVoters == nil { // otherwise, other servers may have what is missing
+		if g, err := c.journal.Join(a.ID, journal.Position{Index: saved.Applied}, nopOwner{}, false); err != nil {
+			found.Damage = append(found.Damage, err.Error())
+		} else {
+			g.Leave()
+		}
+	}
+	losses, err := st.Check(ctx, func(bytes int64) {
+		c.result.Bytes += bytes
+		c.progress(c.result.Bytes, c.all)
+	})
+	for _, l := range losses {
+		found.Damage = append(found.Damage, l.String())
+	}
+	return found, err
+}
+
 // repair lets a stream continue without its damaged parts, and checks it again.
 func (c *checker) repair(ctx context.Context, a *meta.Assignment, found CheckedStream) (CheckedStream, error) {
 	var older *journal.Journal
@@ -189,39 +224,4 @@ func describeLoss(l *store.Loss) string {
 		return fmt.Sprintf("message %d is lost; it was damaged in %s", l.First, file)
 	}
 	return fmt.Sprintf("%d of the messages %d to %d are lost; they were damaged in %s", l.Msgs, l.First, l.Last, file)
-}
-
-func (c *checker) checkStream(ctx context.Context, a *meta.Assignment) (CheckedStream, error) {
-	found := CheckedStream{Account: a.Account, Name: a.Config.Name, ID: fmt.Sprintf("%016x", uint64(a.ID)), Replicas: max(1, len(a.Replicas))}
-	st, saved, err := store.Open(store.Options{FS: c.fs, Dir: catalog.MessagesDir(c.dir, a.ID)})
-	if err != nil {
-		found.Damage = append(found.Damage, err.Error())
-		return found, nil
-	}
-	defer st.Close()
-	if found.Aside, err = store.Aside(c.fs, catalog.MessagesDir(c.dir, a.ID)); err != nil {
-		return found, err
-	}
-	state := st.State()
-	found.Messages, found.Bytes, found.First, found.Last = state.Msgs, state.Bytes, state.First, state.Last
-	for _, g := range c.journal.Groups() {
-		if g.Group == a.ID && g.Last > saved.Applied {
-			found.Changes = g.Last - saved.Applied
-		}
-	}
-	if a.InitialVoters == nil { // otherwise, other servers may have what is missing
-		if g, err := c.journal.Join(a.ID, journal.Position{Index: saved.Applied}, nopOwner{}, false); err != nil {
-			found.Damage = append(found.Damage, err.Error())
-		} else {
-			g.Leave()
-		}
-	}
-	losses, err := st.Check(ctx, func(bytes int64) {
-		c.result.Bytes += bytes
-		c.progress(c.result.Bytes, c.all)
-	})
-	for _, l := range losses {
-		found.Damage = append(found.Damage, l.String())
-	}
-	return found, err
 }

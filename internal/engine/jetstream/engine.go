@@ -61,6 +61,15 @@ type Options struct {
 	Files        int64  // how many files streams may have open before idle ones soon close theirs; 0: a quarter of the process's limit
 }
 
+// These types are part of the options.
+type (
+	Limits    = quota.Limits
+	Batching  = quota.Batching
+	Members   = peerrpc.Members
+	Peer      = peerrpc.Peer
+	Neighbour = partition.Neighbour
+)
+
 // longLock is a lock that may be held for a long time, while files are being opened.
 type longLock chan struct{}
 
@@ -260,12 +269,3 @@ func (e *Engine) Partition(account, stream string) *partition.Partition {
 	}
 	return nil
 }
-
-// These types are part of the options.
-type (
-	Limits    = quota.Limits
-	Batching  = quota.Batching
-	Members   = peerrpc.Members
-	Peer      = peerrpc.Peer
-	Neighbour = partition.Neighbour
-)

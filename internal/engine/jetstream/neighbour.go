@@ -10,6 +10,8 @@ import (
 	"dunlin/internal/engine/partition"
 )
 
+const neighbourMagic = "DUNLNBR1"
+
 // Beside makes the streams reachable only by their domain, because a nats-server in the same cluster answers requests
 // without one; if n is nil, both work again. The options must name a domain. This also applies to the next start:
 // otherwise, this server would answer for a nats-server that takes longer to start.
@@ -45,5 +47,3 @@ func (e *Engine) loadNeighbour() error {
 	e.env.Neighbour.Store(n)
 	return nil
 }
-
-const neighbourMagic = "DUNLNBR1"

@@ -22,6 +22,15 @@ const (
 	leadMin = 10 * time.Second
 )
 
+// transferBackoff is how long a stream that was handed over and came back is not sent to that server again.
+const transferBackoff = 10 * time.Minute
+
+// leaderTransfer records where and when a stream was handed over.
+type leaderTransfer struct {
+	to consensus.Node
+	at time.Time
+}
+
 // rebalancer hands some of the streams that this server leads to servers that have just started, and therefore lead
 // none.
 type rebalancer struct {
@@ -68,15 +77,6 @@ func (rb *rebalancer) transfer(p *partition.Partition, node consensus.Node) bool
 	rb.transfers[p] = leaderTransfer{node, time.Now()}
 	return true
 }
-
-// leaderTransfer records where and when a stream was handed over.
-type leaderTransfer struct {
-	to consensus.Node
-	at time.Time
-}
-
-// transferBackoff is how long a stream that was handed over and came back is not sent to that server again.
-const transferBackoff = 10 * time.Minute
 
 // transferLeaders hands over some streams to each server that leads fewer of the streams that it shares with this one.
 func (rb *rebalancer) transferLeaders() {

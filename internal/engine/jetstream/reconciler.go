@@ -38,59 +38,23 @@ const (
 	rescueAfter = 5 * time.Second // a server that was removed may be restarting, and still have the stream
 )
 
-// convertToGroup prepares a stream whose log is the journal for a group of servers, and closes it. The group begins with
-// the stream's files and an empty log. So the catalog gets the next assignment only when the files are complete, and the
-// stream accepts nothing in between. After an error, the stream continues as it was. The caller holds changing.
-func (rc *reconciler) convertToGroup(have, next *meta.Assignment) error {
-	err := rc.closeAfter(have, func(r *replica.Replica) error {
-		if err := r.Flush(); err != nil {
-			return err
+// Joined implements metagroup.Host.
+func (rc *reconciler) Joined(g *metagroup.Group, tasks *task.Group) {
+	tasks.Go("maintain streams", func(ctx context.Context) { rc.maintain(ctx, g) })
+	tasks.Go("rescue streams", func(ctx context.Context) { rc.rescueStreams(ctx, g) })
+	tasks.Go("audit", func(ctx context.Context) {
+		for task.Sleep(ctx, auditEvery) {
+			rc.env.Audit()
 		}
-		return rc.catalog.Put(next)
 	})
-	if err != nil {
-		return fmt.Errorf("stream %q of account %q cannot move or get more replicas yet, and stays on this server with all its messages; the server retries every %s: %w",
-			have.Config.Name, have.Account, metagroup.ReconcileRetry, err)
+}
+
+// Limits implements metagroup.Host.
+func (rc *reconciler) Limits(account string) *jsapi.AccountLimits {
+	if t := rc.env.Tenant(account); t != nil {
+		return t.Limits()
 	}
 	return nil
-}
-
-// adviseLeader publishes that this server is the meta leader, unless it has done so in this term. It returns the last
-// term that was announced.
-func (rc *reconciler) adviseLeader(g *metagroup.Group, advised uint64) uint64 {
-	if !g.IsLeader() {
-		return advised
-	}
-	status, n := g.Log().Status(), rc.env.Net
-	if status.Term != advised {
-		rc.env.AdviseSystem(jsapi.SubjectDomainLeader, &jsapi.DomainLeader{
-			Event: partition.NewEvent(jsapi.TypeDomainLeader), Leader: peerrpc.PeerID(n.Self), Replicas: n.DescribeMembers(status, nil), Cluster: n.ClusterName(), Domain: rc.o.Domain,
-		})
-	}
-	return status.Term
-}
-
-// reconcileMembers changes the members of the groups that this server leads, if the metadata specifies others.
-func (rc *reconciler) reconcileMembers(ctx context.Context, g *metagroup.Group) {
-	changing := rc.env.Select(func(p *partition.Partition) bool { return p.IsLeader() && p.Replicated() && !p.Group.MembersSettled() })
-	noQuorum := false // the meta group has no majority
-	for _, p := range changing {
-		a := p.Assignment()
-		done, err := p.Group.ReconcileMembers(a.Replicas)
-		if err != nil || !done {
-			continue // it is tried again soon
-		}
-		if len(a.Leaving) > 0 || a.Move != nil {
-			if noQuorum { // this proposal would time out, too
-				continue
-			}
-			if err := g.Propose(ctx, &meta.Command{Settled: &meta.Settled{Stream: a.ID, Revision: a.Revision}}); err != nil {
-				noQuorum = errors.Is(err, metagroup.ErrNoQuorum)
-				continue
-			}
-		}
-		p.Group.SetMembersSettled(a.Revision)
-	}
 }
 
 // Reconcile makes a stream on this server match the metadata.
@@ -159,6 +123,23 @@ func (rc *reconciler) recordAssignment(g *metagroup.Group, have, want *meta.Assi
 		rc.closeStream(want.ID) // its replica gets another number
 	}
 	return rc.catalog.Put(g.Stamp(*want))
+}
+
+// convertToGroup prepares a stream whose log is the journal for a group of servers, and closes it. The group begins with
+// the stream's files and an empty log. So the catalog gets the next assignment only when the files are complete, and the
+// stream accepts nothing in between. After an error, the stream continues as it was. The caller holds changing.
+func (rc *reconciler) convertToGroup(have, next *meta.Assignment) error {
+	err := rc.closeAfter(have, func(r *replica.Replica) error {
+		if err := r.Flush(); err != nil {
+			return err
+		}
+		return rc.catalog.Put(next)
+	})
+	if err != nil {
+		return fmt.Errorf("stream %q of account %q cannot move or get more replicas yet, and stays on this server with all its messages; the server retries every %s: %w",
+			have.Config.Name, have.Account, metagroup.ReconcileRetry, err)
+	}
+	return nil
 }
 
 // serveStream opens a stream that the catalog lists, or passes it the assignment if it is open.
@@ -241,25 +222,6 @@ func (rc *reconciler) Abandon(lost []journal.ID) {
 	}
 }
 
-// Joined implements metagroup.Host.
-func (rc *reconciler) Joined(g *metagroup.Group, tasks *task.Group) {
-	tasks.Go("maintain streams", func(ctx context.Context) { rc.maintain(ctx, g) })
-	tasks.Go("rescue streams", func(ctx context.Context) { rc.rescueStreams(ctx, g) })
-	tasks.Go("audit", func(ctx context.Context) {
-		for task.Sleep(ctx, auditEvery) {
-			rc.env.Audit()
-		}
-	})
-}
-
-// Limits implements metagroup.Host.
-func (rc *reconciler) Limits(account string) *jsapi.AccountLimits {
-	if t := rc.env.Tenant(account); t != nil {
-		return t.Limits()
-	}
-	return nil
-}
-
 // maintain gives the groups of streams the members that the metadata specifies, and registers this server's own streams.
 func (rc *reconciler) maintain(ctx context.Context, g *metagroup.Group) {
 	advisedTerm, unknown := uint64(0), time.Now()
@@ -276,6 +238,44 @@ func (rc *reconciler) maintain(ctx context.Context, g *metagroup.Group) {
 		if !task.Sleep(ctx, maintainEvery) {
 			return
 		}
+	}
+}
+
+// adviseLeader publishes that this server is the meta leader, unless it has done so in this term. It returns the last
+// term that was announced.
+func (rc *reconciler) adviseLeader(g *metagroup.Group, advised uint64) uint64 {
+	if !g.IsLeader() {
+		return advised
+	}
+	status, n := g.Log().Status(), rc.env.Net
+	if status.Term != advised {
+		rc.env.AdviseSystem(jsapi.SubjectDomainLeader, &jsapi.DomainLeader{
+			Event: partition.NewEvent(jsapi.TypeDomainLeader), Leader: peerrpc.PeerID(n.Self), Replicas: n.DescribeMembers(status, nil), Cluster: n.ClusterName(), Domain: rc.o.Domain,
+		})
+	}
+	return status.Term
+}
+
+// reconcileMembers changes the members of the groups that this server leads, if the metadata specifies others.
+func (rc *reconciler) reconcileMembers(ctx context.Context, g *metagroup.Group) {
+	changing := rc.env.Select(func(p *partition.Partition) bool { return p.IsLeader() && p.Replicated() && !p.Group.MembersSettled() })
+	noQuorum := false // the meta group has no majority
+	for _, p := range changing {
+		a := p.Assignment()
+		done, err := p.Group.ReconcileMembers(a.Replicas)
+		if err != nil || !done {
+			continue // it is tried again soon
+		}
+		if len(a.Leaving) > 0 || a.Move != nil {
+			if noQuorum { // this proposal would time out, too
+				continue
+			}
+			if err := g.Propose(ctx, &meta.Command{Settled: &meta.Settled{Stream: a.ID, Revision: a.Revision}}); err != nil {
+				noQuorum = errors.Is(err, metagroup.ErrNoQuorum)
+				continue
+			}
+		}
+		p.Group.SetMembersSettled(a.Revision)
 	}
 }
 

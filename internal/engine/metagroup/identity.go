@@ -45,6 +45,10 @@ func (m *Member) loadIdentity(node consensus.Node) (*identity, error) {
 	return id, m.saveIdentity(id)
 }
 
+func (m *Member) saveIdentity(id *identity) error {
+	return disk.WriteSealed(m.FS, m.identityPath(), identityMagic, id)
+}
+
 // CheckAlone refuses a directory whose streams are shared with other servers: on its own, this server would miss their
 // decisions, and forget its votes.
 func CheckAlone(fsys disk.FS, dir string) error {
@@ -58,10 +62,6 @@ func CheckAlone(fsys disk.FS, dir string) error {
 		return fmt.Errorf("%s belongs to a server of a cluster; bring the cluster block of the configuration back, or name another store_dir", dir)
 	}
 	return nil
-}
-
-func (m *Member) saveIdentity(id *identity) error {
-	return disk.WriteSealed(m.FS, m.identityPath(), identityMagic, id)
 }
 
 // RandomNode returns a random number for a server or replica. Raft reserves 0 and the highest ones.

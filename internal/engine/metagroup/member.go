@@ -20,6 +20,9 @@ import (
 	"dunlin/internal/proto/jsapi"
 )
 
+// fixedGroup is the number of the meta group if the initial voters are given.
+const fixedGroup journal.ID = 3
+
 // Host is the server of a member. It reconciles its replicas with the metadata.
 type Host interface {
 	// Locker keeps Reconcile from changing anything, for as long as the member changes its group.
@@ -202,6 +205,3 @@ func (m *Member) warnOnce(node consensus.Node, text string) {
 		m.Log.Error(text)
 	}
 }
-
-// fixedGroup is the number of the meta group if the initial voters are given.
-const fixedGroup journal.ID = 3

@@ -35,6 +35,13 @@ const (
 	mergeWarnAfter = time.Minute     // for two groups to merge, before a warning
 )
 
+var (
+	errOlder       = errors.New("a server has an older version, or one that is down had it")
+	errUnreachable = errors.New("none of their servers can be reached")
+	errOthers      = errors.New("most of those servers cannot be reached, or have an older version")
+	errSilent      = errors.New("their servers do not answer")
+)
+
 // importRequest asks a group to take over streams of the group that is joining it.
 type importRequest struct {
 	Into journal.ID   `json:"into"`
@@ -49,11 +56,6 @@ type importCall struct {
 type importResponse struct {
 	Imported bool   `json:"brought,omitempty"`
 	Refused  string `json:"refused,omitempty"` // why not
-}
-
-func (m *Member) answerImport(_ consensus.Node, q *importCall) importResponse {
-	refused := m.receiveImport(&q.Import)
-	return importResponse{refused == "", refused}
 }
 
 // merger makes a group join another one.
@@ -197,13 +199,6 @@ func (mg *merger) export() (batches []*meta.Import) {
 	return append(batches, batch)
 }
 
-var (
-	errOlder       = errors.New("a server has an older version, or one that is down had it")
-	errUnreachable = errors.New("none of their servers can be reached")
-	errOthers      = errors.New("most of those servers cannot be reached, or have an older version")
-	errSilent      = errors.New("their servers do not answer")
-)
-
 // importInto makes another group take over streams, and returns when it has. Since frames may get lost, it repeats its
 // request.
 func (mg *merger) importInto(ctx context.Context, into journal.ID, what *meta.Import) (err error) {
@@ -238,6 +233,11 @@ func (mg *merger) requestImport(ctx context.Context, wait time.Duration, req *im
 		mg.extendWait()
 	}
 	return err
+}
+
+func (m *Member) answerImport(_ consensus.Node, q *importCall) importResponse {
+	refused := m.receiveImport(&q.Import)
+	return importResponse{refused == "", refused}
 }
 
 // receiveImport makes this server's group take over the streams of another group that wants to join it. It returns "",

@@ -56,21 +56,31 @@ func (pl *Placer) Evacuate(node consensus.Node) (left int) {
 	return left
 }
 
-// maintain restores the number of replicas of all streams, while this server is the meta leader.
-func (pl *Placer) maintain(ctx context.Context) {
-	for task.Sleep(ctx, restoreEvery) {
-		if pl.g.IsLeader() {
-			pl.restoreReplicaCounts()
-		}
-	}
-}
-
 // PlaceNew chooses the servers for a new stream, preferably in the cluster near.
 func (pl *Placer) PlaceNew(a *meta.Assignment, near string) (err *jsapi.Error) {
 	if a.Replicas, err = pl.placeNear(near, a.Config, nil, 0); len(a.Replicas) > 1 {
 		a.InitialVoters = a.Replicas
 	}
 	return err
+}
+
+// PlaceRestored chooses the servers for a restored stream as for a new one, keeping any earlier choice. The stream
+// begins with one replica on this server; the others get a snapshot of it, and may replace it.
+func (pl *Placer) PlaceRestored(next *meta.Assignment, near string) *jsapi.Error {
+	replicas, err := pl.placeNear(near, next.Config, next.Replicas, 0)
+	if err != nil {
+		return err
+	}
+	next.Replicas, next.InitialVoters, next.Leaving = replicas, nil, nil
+	mine := next.ReplicaOn(pl.g.net.Self)
+	if mine == nil {
+		mine = &meta.ReplicaRef{Number: RandomNode(), Server: pl.g.net.Self}
+		next.Leaving = []meta.ReplicaRef{*mine}
+	} else if len(replicas) == 1 && next.Config.Storage == jsapi.FileStorage {
+		return nil // the journal is its log
+	}
+	next.InitialVoters = []meta.ReplicaRef{*mine}
+	return nil
 }
 
 // chooseReplicas chooses the replicas for a stream's new configuration. Replicas that are no longer needed stay until
@@ -212,23 +222,16 @@ func (pl *Placer) budget(a *meta.Assignment) *meta.Budget {
 	return b
 }
 
-// PlaceRestored chooses the servers for a restored stream as for a new one, keeping any earlier choice. The stream
-// begins with one replica on this server; the others get a snapshot of it, and may replace it.
-func (pl *Placer) PlaceRestored(next *meta.Assignment, near string) *jsapi.Error {
-	replicas, err := pl.placeNear(near, next.Config, next.Replicas, 0)
-	if err != nil {
-		return err
+// restoreEvery is how often the meta leader looks for streams that lack replicas.
+const restoreEvery = time.Second
+
+// maintain restores the number of replicas of all streams, while this server is the meta leader.
+func (pl *Placer) maintain(ctx context.Context) {
+	for task.Sleep(ctx, restoreEvery) {
+		if pl.g.IsLeader() {
+			pl.restoreReplicaCounts()
+		}
 	}
-	next.Replicas, next.InitialVoters, next.Leaving = replicas, nil, nil
-	mine := next.ReplicaOn(pl.g.net.Self)
-	if mine == nil {
-		mine = &meta.ReplicaRef{Number: RandomNode(), Server: pl.g.net.Self}
-		next.Leaving = []meta.ReplicaRef{*mine}
-	} else if len(replicas) == 1 && next.Config.Storage == jsapi.FileStorage {
-		return nil // the journal is its log
-	}
-	next.InitialVoters = []meta.ReplicaRef{*mine}
-	return nil
 }
 
 // restoreReplicaCounts gives streams their full number of replicas as soon as there are servers for them: streams that
@@ -255,9 +258,6 @@ func (pl *Placer) removedServers(a *meta.Assignment) (servers []consensus.Node) 
 	}
 	return servers
 }
-
-// restoreEvery is how often the meta leader looks for streams that lack replicas.
-const restoreEvery = time.Second
 
 // oneIf converts a condition to 1 or 0.
 func oneIf(is bool) int {

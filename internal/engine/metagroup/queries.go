@@ -23,9 +23,6 @@ func (g *Group) CatchUp(ctx context.Context) bool {
 	}
 }
 
-// A server that starts with an empty disk is a new member, and the replicas that its name had still belong to the old
-// one. Until they have been replaced, their streams have one replica fewer, and no other server may be stopped.
-
 // CaughtUp reports whether this server has caught up with the metadata since it started. Until then, it cannot tell
 // which replicas it lacks. An answer that arrives after ctx has ended counts for the next call.
 func (g *Group) CaughtUp(ctx context.Context) bool {

@@ -9,6 +9,9 @@ import (
 	"dunlin/internal/engine/peerrpc"
 )
 
+// A server that starts with an empty disk is a new member, and the replicas that its name had still belong to the old
+// member. Until they have been replaced, their streams have one replica fewer, and no other server may be stopped.
+
 // isNamesake reports whether another member has the name and the cluster of this server.
 func (ls *Losses) isNamesake(s *meta.Server) bool {
 	m := ls.g.member

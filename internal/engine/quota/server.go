@@ -20,9 +20,6 @@ type Limits struct {
 	Batching                 Batching
 }
 
-// Atomic batches: the publishers' goroutines collect them in the inbox, which only exists on the leader. A complete
-// batch becomes part of the next command, and the log contains it as a whole.
-
 // Batching limits the atomic batches that clients have begun and not ended; 0 is the default.
 type Batching struct {
 	Open    int // per stream

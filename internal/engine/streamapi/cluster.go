@@ -315,13 +315,6 @@ func (r clusterRequest) evacuateServer() {
 	r.success()
 }
 
-// When most of the servers that decide about streams are lost for good, an operator can make the others continue
-// without them. The server with the longest log begins a new group with its list of streams. The others join that
-// group, and so would the old group if it came back after all, because its number is larger.
-//
-// The streams do not change. Those that have lost most of their replicas continue when the lost servers are removed:
-// see survive.
-
 // rescueMeta is called on servers without a leader. Each of them answers. If there is a leader, it answers that there
 // is nothing to rescue.
 func (r clusterRequest) rescueMeta() {

@@ -17,6 +17,19 @@ import (
 	"dunlin/internal/proto/jsapi"
 )
 
+const (
+	infoTimeout = 4 * time.Second // how long the leader of a stream may take to send its info; clients wait for five seconds
+	// infoRetry is when the request is first repeated. It may have been lost, and earlier versions do not keep it until
+	// they lead.
+	infoRetry = 100 * time.Millisecond
+)
+
+// These headers ask the leader of a stream to answer once it has a certain revision of the assignment.
+const (
+	hdrRevision = "Dunlin-Revision"
+	hdrStreamID = "Dunlin-Stream-Id"
+)
+
 // awaitInfo calls then with the info of a stream once the revision a is in force, or else fail. It does not block.
 func (r *request) awaitInfo(a *meta.Assignment, wait time.Duration, then func(*jsapi.StreamInfo), fail func(*jsapi.Error)) {
 	s := r.svc
@@ -38,19 +51,6 @@ func (r *request) awaitInfo(a *meta.Assignment, wait time.Duration, then func(*j
 		fail(jsapi.ErrClusterNotAvail)
 	}
 }
-
-const (
-	infoTimeout = 4 * time.Second // how long the leader of a stream may take to send its info; clients wait for five seconds
-	// infoRetry is when the request is first repeated. It may have been lost, and earlier versions do not keep it until
-	// they lead.
-	infoRetry = 100 * time.Millisecond
-)
-
-// These headers ask the leader of a stream to answer once it has a certain revision of the assignment.
-const (
-	hdrRevision = "Dunlin-Revision"
-	hdrStreamID = "Dunlin-Stream-Id"
-)
 
 // askLeader gets a stream's info from its leader, nil if none answers.
 func (s *Service) askLeader(ctx context.Context, a *meta.Assignment) *jsapi.StreamInfo {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"strconv"
 	"time"
 
 	"dunlin/internal/core/sublist"
@@ -132,6 +133,9 @@ func (r *request) reply(text []byte) {
 	r.svc.Client.Publish(r.msg.Reply, "", r.header, text)
 }
 
+// success responds to a call that returns nothing.
+func (r *request) success() { r.answer(&jsapi.Done{Response: r.head(nil), Success: true}) }
+
 // drop ends a call that another server answers.
 func (r *request) drop() { r.svc.counts.open.Add(-1) }
 
@@ -168,6 +172,21 @@ func (r *request) decode(into any) bool {
 		return false
 	}
 	return true
+}
+
+// headerUint returns a header of the request; 0 if it is missing or not a number.
+func (r *request) headerUint(field string) uint64 {
+	n, _ := strconv.ParseUint(string(wire.Field(r.msg.Header, field)), 10, 64)
+	return n
+}
+
+// decodeOptional parses a request whose body is optional. Anything that is not JSON counts as missing, as with
+// nats-server.
+func (r *request) decodeOptional(into any) bool {
+	if body := bytes.TrimSpace(r.msg.Payload); len(body) == 0 || body[0] != '{' {
+		return true
+	}
+	return r.decode(into)
 }
 
 // requireEmpty refuses a body for calls that have none. An object without fields counts as no body.
@@ -249,18 +268,6 @@ func (r *request) audit(response []byte) {
 		a.Client = json.RawMessage(from.RequestInfo(nil, broker.Full, ""))
 	}
 	s.Client.Publish(jsapi.SubjectAPIAudit, "", nil, jsapi.Encode(&a))
-}
-
-// success responds to a call that returns nothing.
-func (r *request) success() { r.answer(&jsapi.Done{Response: r.head(nil), Success: true}) }
-
-// decodeOptional parses a request whose body is optional. Anything that is not JSON counts as missing, as with
-// nats-server.
-func (r *request) decodeOptional(into any) bool {
-	if body := bytes.TrimSpace(r.msg.Payload); len(body) == 0 || body[0] != '{' {
-		return true
-	}
-	return r.decode(into)
 }
 
 // requesterInfo describes the requester, for events.

@@ -221,9 +221,6 @@ func (s *Service) adviseDropped() {
 	})
 }
 
-// Calls that change the list of streams need the consent of the servers. What only the stream's own leader knows, that
-// leader is asked for.
-
 // proposingCalls are the calls that propose a command to the meta group.
 var proposingCalls = map[jsapi.Call]bool{
 	jsapi.StreamCreate: true, jsapi.StreamUpdate: true, jsapi.StreamDelete: true, jsapi.StreamPeerRemove: true, jsapi.StreamPeerEvacuate: true,

@@ -3,7 +3,6 @@ package streamapi
 import (
 	"context"
 	"slices"
-	"strconv"
 	"time"
 
 	"dunlin/internal/base/task"
@@ -180,12 +179,6 @@ func (r *request) awaitRevision() {
 		}
 		return nil
 	}, r.drop)
-}
-
-// headerUint returns a header of the request; 0 if it is missing or not a number.
-func (r *request) headerUint(field string) uint64 {
-	n, _ := strconv.ParseUint(string(wire.Field(r.msg.Header, field)), 10, 64)
-	return n
 }
 
 // waitsForLeader reports whether a call should wait for the next leader if there is none. A call that requests another
