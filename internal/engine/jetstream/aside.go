@@ -117,8 +117,7 @@ func (rc *reconciler) renumberedID(have *meta.Assignment) journal.ID {
 		mine = *listed
 	}
 	_ = binary.Write(h, binary.LittleEndian, []uint64{uint64(have.ID), uint64(mine.Server), uint64(mine.Number)}) // a hash never fails
-
-	return journal.ID(h.Sum64() | 1<<63) // the lowest numbers are reserved
+	return journal.ID(h.Sum64() | 1<<63)                                                                          // the lowest numbers are reserved
 }
 
 // moveFiles takes the first two steps of renumber.

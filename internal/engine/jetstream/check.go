@@ -73,7 +73,8 @@ func Check(ctx context.Context, fsys disk.FS, dir string, keys vault.Keys, repai
 	if err != nil {
 		return nil, err
 	}
-	if c.fs = disk.Overlay(real); repair {
+	c.fs = disk.Overlay(real)
+	if repair {
 		c.real = real
 	}
 	tasks := task.NewGroup("check")
@@ -122,10 +123,10 @@ func (c *checker) checkStreams(ctx context.Context, cat *catalog.Catalog) error 
 	slices.SortFunc(list, func(a, b *meta.Assignment) int {
 		return cmp.Or(cmp.Compare(a.Account, b.Account), cmp.Compare(a.Config.Name, b.Config.Name))
 	})
-	for _, e := range list {
-		s, err := c.checkStream(ctx, e)
+	for _, a := range list {
+		s, err := c.checkStream(ctx, a)
 		if err == nil && len(s.Damage) > 0 && s.Replicas == 1 && c.real != nil {
-			s, err = c.repair(ctx, e, s)
+			s, err = c.repair(ctx, a, s)
 		}
 		if err != nil {
 			return err

@@ -80,7 +80,8 @@ func (e *Engine) HandOver() {
 	task.Await(ctx, func(w *task.Waiter) bool {
 		w.Watch(&e.env.Net.Changed)
 		for ; len(leading) > 0; leading = leading[1:] {
-			if w.Watch(&leading[0].Changes); leading[0].IsLeader() {
+			w.Watch(&leading[0].Changes)
+			if leading[0].IsLeader() {
 				break
 			}
 		}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"dunlin/internal/base/task"
 	"dunlin/internal/engine/consensus"
 	"dunlin/internal/engine/journal"
 	"dunlin/internal/engine/peerrpc"
@@ -64,14 +65,8 @@ type invitation struct {
 func (m *Member) bootstrap(ctx context.Context) {
 	polls := 0 // how often this server has waited for others, although there were enough
 	timeout := bootstrapWaitMin
-	for ticker := time.NewTicker(pollEvery); m.Group() == nil; {
-		select {
-		case <-ctx.Done():
-			ticker.Stop()
-			return
-		case <-ticker.C:
-		}
-		expect, all, cluster := m.net.Expect(), m.liveServers(), m.Describe().Cluster
+	for task.Sleep(ctx, pollEvery) && m.Group() == nil {
+		expect, all, cluster := m.net.Expect(), m.liveServers(), m.net.ClusterName()
 		local := slices.DeleteFunc(slices.Clone(all), func(p peerrpc.Peer) bool { return p.Cluster != cluster })
 		if to := m.promisedTo(); to != 0 && !slices.ContainsFunc(local, func(p peerrpc.Peer) bool { return p.Node == to }) {
 			m.warnOnce(to, fmt.Sprintf("Streams wait for server %x, which was about to begin to keep them with this one and is gone. If it never comes back, stop this server and remove %s", uint64(to), m.identityPath()))
@@ -94,9 +89,10 @@ func (m *Member) bootstrap(ctx context.Context) {
 // expectsInvitation reports whether another cluster will probably invite this server: one that it is not connected to
 // yet, or the first one by name if all start at the same time.
 func (m *Member) expectsInvitation(all []peerrpc.Peer) bool {
-	own, clusters := m.Describe().Cluster, map[string]bool{}
+	own, clusters := m.net.ClusterName(), map[string]bool{}
 	for _, p := range all {
-		if clusters[p.Cluster] = true; p.Cluster < own {
+		clusters[p.Cluster] = true
+		if p.Cluster < own {
 			return true
 		}
 	}

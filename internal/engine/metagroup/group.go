@@ -241,8 +241,6 @@ func (g *Group) Stamp(a meta.Assignment) *meta.Assignment {
 
 // maintain invites other servers and, on the leader, keeps the list of servers and the voters up to date.
 func (g *Group) maintain(ctx context.Context) {
-	ticker := time.NewTicker(pollEvery)
-	defer ticker.Stop()
 	for saved := false; ; {
 		for _, p := range g.member.liveServers() {
 			switch {
@@ -264,27 +262,25 @@ func (g *Group) maintain(ctx context.Context) {
 		if !saved && g.Upgraded() {
 			saved = g.Save() == nil // after a restart, streams need not wait until this server has read the log again
 		}
-		select {
-		case <-ctx.Done():
+		if !task.Sleep(ctx, pollEvery) {
 			return
-		case <-ticker.C:
 		}
 	}
 }
 
 // Describe returns the meta group for monitoring.
 func (g *Group) Describe() *sysapi.MetaCluster {
-	m, status := g.member, g.log.Status()
+	status := g.log.Status()
 	c := &sysapi.MetaCluster{
-		Name: m.net.ClusterName(), Replicas: peerrpc.WithoutServer(m.net.DescribeMembers(status, nil), m.net.Self), ClusterSize: len(status.Members.Voters) + len(status.Members.Learners),
+		Name: g.net.ClusterName(), Replicas: peerrpc.WithoutServer(g.net.DescribeMembers(status, nil), g.net.Self), ClusterSize: len(status.Members.Voters) + len(status.Members.Learners),
 		Quorum: len(status.Members.Voters)/2 + 1, Pending: int(status.Committed - status.Applied), Leads: g.IsLeader(),
 	}
 	if status.Leader != 0 {
-		c.Leader, c.Peer = m.net.ServerName(status.Leader), peerrpc.PeerID(status.Leader)
+		c.Leader, c.Peer = g.net.ServerName(status.Leader), peerrpc.PeerID(status.Leader)
 	}
 	for _, s := range g.Servers() {
-		if !status.Members.Has(s.Node) && s.Node != m.net.Self { // it has been lost but not removed yet, or it is new
-			c.Replicas = append(c.Replicas, &jsapi.PeerInfo{Name: s.Name, Peer: peerrpc.PeerID(s.Node), Offline: !m.net.IsUp(s.Node)})
+		if !status.Members.Has(s.Node) && s.Node != g.net.Self { // it has been lost but not removed yet, or it is new
+			c.Replicas = append(c.Replicas, &jsapi.PeerInfo{Name: s.Name, Peer: peerrpc.PeerID(s.Node), Offline: !g.net.IsUp(s.Node)})
 		}
 	}
 	return c

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"dunlin/internal/base/task"
 	"dunlin/internal/core/meta"
 	"dunlin/internal/engine/consensus"
 	"dunlin/internal/engine/journal"
@@ -63,16 +64,9 @@ type merger struct{ g *Group }
 
 // run joins a group with a smaller number, if there is one. Only the leader does that.
 func (mg *merger) run(ctx context.Context) {
-	ticker := time.NewTicker(pollEvery)
-	defer ticker.Stop()
 	var merging bool
 	var apart, joined time.Time
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-ticker.C:
-		}
+	for task.Sleep(ctx, pollEvery) {
 		if now := mg.g.IsMerging(); now != merging { // IsMerging also changes with time, and with what peers announce
 			merging = now
 			mg.g.net.Changed.Notify()
@@ -185,15 +179,15 @@ func (mg *merger) export() (batches []*meta.Import) {
 	defer g.mu.Unlock()
 	st := &g.state
 	batch, bytes := &meta.Import{Group: g.ID, Servers: slices.Collect(maps.Values(st.Servers)), Removed: slices.Collect(maps.Keys(st.Removed))}, 0
-	for _, e := range slices.SortedFunc(maps.Values(st.Streams), func(a, b *meta.Assignment) int {
+	for _, a := range slices.SortedFunc(maps.Values(st.Streams), func(a, b *meta.Assignment) int {
 		return cmp.Or(oneIf(a.Aside != "")-oneIf(b.Aside != ""), cmp.Compare(a.ID, b.ID))
 	}) {
-		size := len(jsapi.Encode(e))
+		size := len(jsapi.Encode(a))
 		if bytes += size; bytes > importBytesMax && len(batch.Streams) > 0 {
 			batches = append(batches, batch)
 			batch, bytes = &meta.Import{Group: g.ID}, size
 		}
-		batch.Streams = append(batch.Streams, e)
+		batch.Streams = append(batch.Streams, a)
 	}
 	batch.Complete, batch.Joined = true, append(slices.Collect(maps.Keys(st.Joined)), st.Rescued...)
 	return append(batches, batch)
@@ -224,7 +218,8 @@ func (mg *merger) requestImport(ctx context.Context, wait time.Duration, req *im
 	}
 	err := errSilent
 	peerrpc.Ask(ctx, mg.g.net, []consensus.Node{others[rand.IntN(len(others))].Node}, importCall{*req}, func(_ consensus.Node, resp *importResponse) bool {
-		if err = nil; !resp.Imported {
+		err = nil
+		if !resp.Imported {
 			err = errors.New(cmp.Or(resp.Refused, "they have an older version"))
 		}
 		return true

@@ -58,7 +58,8 @@ func (pl *Placer) Evacuate(node consensus.Node) (left int) {
 
 // PlaceNew chooses the servers for a new stream, preferably in the cluster near.
 func (pl *Placer) PlaceNew(a *meta.Assignment, near string) (err *jsapi.Error) {
-	if a.Replicas, err = pl.placeNear(near, a.Config, nil, 0); len(a.Replicas) > 1 {
+	a.Replicas, err = pl.placeNear(near, a.Config, nil, 0)
+	if len(a.Replicas) > 1 {
 		a.InitialVoters = a.Replicas
 	}
 	return err

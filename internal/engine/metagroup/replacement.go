@@ -14,8 +14,8 @@ import (
 
 // isNamesake reports whether another member has the name and the cluster of this server.
 func (ls *Losses) isNamesake(s *meta.Server) bool {
-	m := ls.g.member
-	return s.Node != m.net.Self && s.Name == m.net.Name && s.Cluster == m.net.ClusterName()
+	n := ls.g.net
+	return s.Node != n.Self && s.Name == n.Name && s.Cluster == n.ClusterName()
 }
 
 // removedNamesakes returns the removed members that had the name of this server.
@@ -35,12 +35,12 @@ func (ls *Losses) removedNamesakes() (nodes []consensus.Node) {
 // unopened reports whether the server should serve a stream, but has not opened it.
 func (ls *Losses) MissingReplicas(unopened func(*meta.Assignment) bool) string {
 	g := ls.g
-	m, streams, members := g.member, g.Streams(), g.log.Status().Members
+	streams, members := g.Streams(), g.log.Status().Members
 	votes := func(node consensus.Node) bool {
 		return slices.Contains(members.Voters, node) || slices.Contains(members.Outgoing, node)
 	}
 	for _, old := range g.Servers() {
-		if !ls.isNamesake(old) || m.net.IsUp(old.Node) {
+		if !ls.isNamesake(old) || g.net.IsUp(old.Node) {
 			continue
 		}
 		what := "its vote in the meta group"
@@ -61,7 +61,7 @@ func (ls *Losses) MissingReplicas(unopened func(*meta.Assignment) bool) string {
 		return "a removed server with this name still has a vote in the meta group. Stop no other server until it has been replaced"
 	}
 	for _, s := range streams {
-		if s.InitialVoters != nil && s.Aside == "" && s.ReplicaOn(m.net.Self) != nil && unopened(s) {
+		if s.InitialVoters != nil && s.Aside == "" && s.ReplicaOn(g.net.Self) != nil && unopened(s) {
 			return fmt.Sprintf("JetStream stream '%s > %s' is not current", s.Account, s.Config.Name)
 		}
 	}

@@ -28,15 +28,15 @@ var (
 // so would the old group if it came back, because its number is larger. Streams that have lost their majority continue
 // once the lost servers are removed: see Losses.WithoutLost.
 func (g *Group) Rescue(ctx context.Context, quorum int) (needed int, err error) {
-	m, voters := g.member, g.log.Status().Members.Voters
+	voters := g.log.Status().Members.Voters
 	needed = len(voters)/2 + 1
-	here := slices.DeleteFunc(m.liveServers(), func(p peerrpc.Peer) bool { return p.Meta != g.ID })
+	here := slices.DeleteFunc(g.member.liveServers(), func(p peerrpc.Peer) bool { return p.Meta != g.ID })
 	var others []consensus.Node
 	for _, p := range here {
 		if p.Version < meta.Version {
 			return 0, fmt.Errorf("server %s has an older version; upgrade it first", p.Name)
 		}
-		if p.Node != m.net.Self {
+		if p.Node != g.net.Self {
 			others = append(others, p.Node)
 		}
 	}
@@ -46,8 +46,8 @@ func (g *Group) Rescue(ctx context.Context, quorum int) (needed int, err error) 
 	case g.merger.smallerGroup() != 0:
 		return needed, nil // another server was faster, and will invite this one
 	}
-	first, mine := m.net.Self, g.log.Last()
-	seen := map[consensus.Node]bool{m.net.Self: true}
+	first, mine := g.net.Self, g.log.Last()
+	seen := map[consensus.Node]bool{g.net.Self: true}
 	answers := 1
 	peerrpc.Ask(ctx, g.net, others, rescueRequest{Group: g.ID}, func(from consensus.Node, resp *rescueResponse) bool {
 		if resp.Last == nil {
@@ -71,10 +71,11 @@ func (g *Group) Rescue(ctx context.Context, quorum int) (needed int, err error) 
 		return 0, errEnough
 	case answers < quorum:
 		return 0, fmt.Errorf("%d servers were to go on, and %d can be reached", quorum, answers)
-	case first != m.net.Self:
-		err = fmt.Errorf("server %s, which knows most, does not answer; try again", m.net.ServerName(first))
+	case first != g.net.Self:
+		err = fmt.Errorf("server %s, which knows most, does not answer; try again", g.net.ServerName(first))
 		peerrpc.Ask(ctx, g.net, []consensus.Node{first}, rescueRequest{g.ID, true}, func(_ consensus.Node, resp *rescueResponse) bool {
-			if err = nil; resp.Refused != "" {
+			err = nil
+			if resp.Refused != "" {
 				err = errors.New(resp.Refused)
 			}
 			return true

@@ -28,10 +28,7 @@ func (v *voters) registerServers(ctx context.Context) {
 	g := v.g
 	for _, p := range g.member.liveServers() {
 		now := &meta.Server{Node: p.Node, Name: p.Name, Cluster: p.Cluster, Tags: p.Tags, Version: p.Version}
-		g.mu.Lock()
-		known := reflect.DeepEqual(g.state.Servers[p.Node], now)
-		g.mu.Unlock()
-		if p.Meta != g.ID || known {
+		if p.Meta != g.ID || reflect.DeepEqual(g.Server(p.Node), now) {
 			continue
 		}
 		switch err := g.Propose(ctx, &meta.Command{Server: now}); {

@@ -102,13 +102,13 @@ func (r *request) beginBackup(h partition.Handle, q *jsapi.SnapshotRequest) {
 		default:
 		}
 	})
-	started := p.Tenant.Env.Tasks.Go("backup", func(ctx context.Context) {
+	started := s.Env.Tasks.Go("backup", func(ctx context.Context) {
 		b.awaitClient(ctx, listens)
 		watch.Stop()
 		failed := b.send(ctx, &info.State, consumers)
-		done := &jsapi.SnapshotComplete{Event: partition.NewEvent(jsapi.TypeSnapshotComplete), Stream: p.Name, Start: begun, End: time.Now().UTC(), Client: who, Domain: p.Tenant.Env.Domain}
+		done := &jsapi.SnapshotComplete{Event: partition.NewEvent(jsapi.TypeSnapshotComplete), Stream: p.Name, Start: begun, End: time.Now().UTC(), Client: who, Domain: s.Env.Domain}
 		if failed != nil {
-			done.Error = p.Tenant.Env.PublicText(failed)
+			done.Error = s.Env.PublicText(failed)
 		}
 		s.Client.Publish(jsapi.SubjectSnapshotComplete+p.Name, "", nil, jsapi.Encode(done))
 	})
@@ -119,7 +119,7 @@ func (r *request) beginBackup(h partition.Handle, q *jsapi.SnapshotRequest) {
 	}
 	r.answer(&jsapi.SnapshotResponse{Response: r.head(nil), Config: &info.Config, State: &info.State})
 	s.Client.Publish(jsapi.SubjectSnapshotCreate+p.Name, "", nil, jsapi.Encode(&jsapi.SnapshotCreate{
-		Event: partition.NewEvent(jsapi.TypeSnapshotCreate), Stream: p.Name, State: info.State, Client: who, Domain: p.Tenant.Env.Domain,
+		Event: partition.NewEvent(jsapi.TypeSnapshotCreate), Stream: p.Name, State: info.State, Client: who, Domain: s.Env.Domain,
 	}))
 }
 
@@ -141,7 +141,7 @@ func (b *backup) awaitClient(ctx context.Context, listens <-chan struct{}) {
 // send sends the whole archive, followed by a status message.
 func (b *backup) send(ctx context.Context, state *jsapi.StreamState, consumers []*archive.Consumer) error {
 	t := b.p.Tenant
-	b.client = local.New(t.Account, b.p.Tenant.Env.Tasks, "", rand.Uint64())
+	b.client = local.New(t.Account, t.Env.Tasks, "", rand.Uint64())
 	defer b.client.Close()
 	b.client.Subscribe(b.ack+"*.*", "", b.confirm)
 	err := b.write(ctx, state, consumers)
@@ -152,7 +152,7 @@ func (b *backup) send(ctx context.Context, state *jsapi.StreamState, consumers [
 	case errors.Is(err, errNoFlow):
 		header = []byte("NATS/1.0 408 No Flow Response\r\n\r\n")
 	case err != nil:
-		header = fmt.Appendf(nil, "NATS/1.0 500 %s\r\n\r\n", strings.NewReplacer("\r", " ", "\n", " ").Replace(b.p.Tenant.Env.PublicText(err)))
+		header = fmt.Appendf(nil, "NATS/1.0 500 %s\r\n\r\n", strings.NewReplacer("\r", " ", "\n", " ").Replace(t.Env.PublicText(err)))
 	default:
 		if len(b.chunk) > 0 {
 			b.client.Publish(b.to, "", nil, b.chunk)

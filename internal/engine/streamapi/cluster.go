@@ -56,22 +56,22 @@ func (r clusterRequest) successor(log *consensus.Log, servers map[consensus.Node
 		return log.HandOver, nil
 	}
 	next, known := consensus.Node(0), false
-	status := log.Status()
-	for _, other := range status.Replicas {
+	n := r.svc.Env.Net
+	for _, other := range log.Status().Replicas {
 		node, ok := servers[other.Replica]
 		if !ok {
 			node = other.Replica
 		}
-		if name := r.svc.Env.Net.ServerName(node); prefer.Preferred != "" && name != prefer.Preferred {
+		if name := n.ServerName(node); prefer.Preferred != "" && name != prefer.Preferred {
 			continue
-		} else if node == r.svc.Env.Net.Self {
+		} else if node == n.Self {
 			if prefer.Preferred != "" {
 				return nil, noPeers("preferred server %q is already leader", name)
 			}
 			continue
 		}
 		known = true
-		if !other.Learner && peerrpc.IsCurrent(other) && r.svc.Env.Net.IsUp(node) && r.g.Placer.Matches(node, prefer) {
+		if !other.Learner && peerrpc.IsCurrent(other) && n.IsUp(node) && r.g.Placer.Matches(node, prefer) {
 			next = other.Replica
 		}
 	}

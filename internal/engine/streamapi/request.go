@@ -74,7 +74,8 @@ func (r *request) start() {
 		return
 	}
 	if p := s.Partition([]byte(r.to.Stream)); p != nil && isStreamCall(r.to) && !r.counted {
-		if r.counted = true; s.arrived.repeats(p.LedSince(), r.to.Call, r.msg) {
+		r.counted = true
+		if s.arrived.repeats(p.LedSince(), r.to.Call, r.msg) {
 			r.drop()
 			return
 		}
@@ -262,10 +263,7 @@ func (r *request) audit(response []byte) {
 	}
 	a := jsapi.APIAudit{
 		Event: partition.NewEvent(jsapi.TypeAPIAudit), Server: s.Env.Server, Subject: r.msg.Subject,
-		Request: string(r.msg.Payload), Response: string(response), Domain: s.Env.Domain,
-	}
-	if from, ok := r.who.(broker.Requestor); ok {
-		a.Client = json.RawMessage(from.RequestInfo(nil, broker.Full, ""))
+		Request: string(r.msg.Payload), Response: string(response), Domain: s.Env.Domain, Client: r.requesterInfo(),
 	}
 	s.Client.Publish(jsapi.SubjectAPIAudit, "", nil, jsapi.Encode(&a))
 }

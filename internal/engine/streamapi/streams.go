@@ -87,8 +87,7 @@ func (s *Service) scope(pedantic bool) *jsapi.StreamScope {
 		Pedantic: pedantic, Clustered: s.Env.Net != nil, Beside: s.Env.Neighbour.Load() != nil, Limits: s.Limits(), DuplicatesMax: s.Env.Quota.Limits().Duplicates,
 		Others: func(yield func(*jsapi.StreamConfig) bool) {
 			for _, a := range s.streams() {
-				c := a.Config
-				if !yield(c) {
+				if !yield(a.Config) {
 					return
 				}
 			}
@@ -209,9 +208,8 @@ func (r *request) streamNames() {
 // streamNames are the names of the account's streams that store a subject, on any server, in order.
 func (s *Service) streamNames(subj string) (names []string) {
 	for _, a := range s.streams() {
-		c := a.Config
-		if storesSubject(c, subj) {
-			names = append(names, c.Name)
+		if storesSubject(a.Config, subj) {
+			names = append(names, a.Config.Name)
 		}
 	}
 	slices.Sort(names)
@@ -263,7 +261,7 @@ func (r *request) streamInfo() {
 		}
 		answer := &jsapi.StreamInfoResponse{Response: r.head(nil), StreamInfo: h.Info(true)}
 		if answer.Cluster == nil {
-			answer.Cluster = &jsapi.ClusterInfo{Leader: p.Tenant.Env.Server}
+			answer.Cluster = &jsapi.ClusterInfo{Leader: r.svc.Env.Server}
 		}
 		answer.Alternates = r.svc.alternates(p)
 		if q.DeletedDetails {

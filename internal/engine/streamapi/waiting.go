@@ -74,16 +74,16 @@ func (s *Service) leaderless(to *jsapi.Address, subj []byte) *jsapi.Error {
 func (s *Service) reaches(server consensus.Node, leads bool, subj []byte) bool {
 	n := s.Env.Net
 	switch {
-	case server == s.Env.Net.Self:
+	case server == n.Self:
 		return leads
-	case server == 0 || !s.Env.Net.IsUp(server):
+	case server == 0 || !n.IsUp(server):
 		return false
 	case n.Reaches == nil:
 		return true
 	}
 	peers := n.Peers()
 	i := slices.IndexFunc(peers, func(p peerrpc.Peer) bool { return p.Node == server })
-	return i < 0 || peers[i].Cluster != s.Env.Net.ClusterName() || // gateways send everything until they know the interest
+	return i < 0 || peers[i].Cluster != n.ClusterName() || // gateways send everything until they know the interest
 		n.Reaches(peers[i].Name, s.Account, subj)
 }
 
@@ -168,7 +168,8 @@ func (r *request) awaitRevision() {
 	s, id := r.svc, journal.ID(r.headerUint(hdrStreamID))
 	r.await(func(w *task.Waiter) func() {
 		if p := s.Partition([]byte(r.to.Stream)); p != nil && p.ID == id {
-			if w.Watch(&p.Changes); p.Accepts() && p.HasRevision(r.headerUint(hdrRevision)) {
+			w.Watch(&p.Changes)
+			if p.Accepts() && p.HasRevision(r.headerUint(hdrRevision)) {
 				return r.start
 			}
 			if p.Log() != nil && p.Group.LedElsewhere() && p.Assignment().Move == nil && p.Assignment().Revision >= r.headerUint(hdrRevision) {
