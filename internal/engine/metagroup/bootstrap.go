@@ -1,6 +1,7 @@
 package metagroup
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -219,7 +220,7 @@ func (m *Member) receiveBootstrap(body []byte) error {
 func (m *Member) receiveInvitation(body []byte) error {
 	var in invitation
 	if err := json.Unmarshal(body, &in); err != nil || in.Group == 0 || len(in.InitialVoters) == 0 {
-		return fmt.Errorf("an invitation of another server is not valid: %w", err)
+		return fmt.Errorf("an invitation of another server is not valid: %w", cmp.Or(err, errors.New("it names no group or no voters")))
 	}
 	m.Host.Abandon(in.Lost)
 	if in.Removed {

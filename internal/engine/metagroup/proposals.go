@@ -88,7 +88,7 @@ func (g *Group) send(cmd *meta.Command, body []byte) bool {
 func (g *Group) receiveCommand(body []byte) error {
 	cmd := new(meta.Command)
 	if err := json.Unmarshal(body, cmd); err != nil {
-		return fmt.Errorf("an order of another server: %w", err)
+		return fmt.Errorf("a command of another server: %w", err)
 	}
 	if g.IsLeader() && (cmd.Group == g.ID || cmd.Group == 0) {
 		_ = g.admit(cmd, body) // the other server will try again

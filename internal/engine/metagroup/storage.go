@@ -88,7 +88,7 @@ func (g *Group) Save() error {
 
 // Behind implements consensus.Source.
 func (g *Group) Behind(l *consensus.Log, to consensus.Node) {
-	g.member.Tasks.Go("copy of the roster", func(ctx context.Context) {
+	g.member.Tasks.Go("snapshot of the metadata", func(ctx context.Context) {
 		upTo := g.net.SendSnapshot(ctx, l, to, "the list of servers and streams", func(w io.Writer) (uint64, error) {
 			g.mu.Lock()
 			saved, err := g.snapshot()

@@ -10,24 +10,24 @@ import (
 	"dunlin/internal/base/disk"
 )
 
-// files counts the files that streams have open: a process has a limit, and clients need most of it.
-type files struct {
+// Files counts the files that streams have open: a process has a limit, and clients need most of it.
+type Files struct {
 	disk.FS
 	limit int64
 	open  atomic.Int64
 }
 
 // NewFiles limits the files that streams may have open; 0 means a quarter of the process's limit.
-func NewFiles(fsys disk.FS, limit int64) *files {
-	return &files{FS: fsys, limit: cmp.Or(limit, disk.FilesMax()/4, math.MaxInt64)}
+func NewFiles(fsys disk.FS, limit int64) *Files {
+	return &Files{FS: fsys, limit: cmp.Or(limit, disk.FilesMax()/4, math.MaxInt64)}
 }
 
 type countedFile struct {
 	disk.File
-	owner *files
+	owner *Files
 }
 
-func (f *files) count(file disk.File, err error) (disk.File, error) {
+func (f *Files) count(file disk.File, err error) (disk.File, error) {
 	if err != nil {
 		return nil, err
 	}
@@ -35,9 +35,9 @@ func (f *files) count(file disk.File, err error) (disk.File, error) {
 	return countedFile{file, f}, nil
 }
 
-func (f *files) Open(name string) (disk.File, error) { return f.count(f.FS.Open(name)) }
+func (f *Files) Open(name string) (disk.File, error) { return f.count(f.FS.Open(name)) }
 
-func (f *files) Create(name string) (disk.File, error) { return f.count(f.FS.Create(name)) }
+func (f *Files) Create(name string) (disk.File, error) { return f.count(f.FS.Create(name)) }
 
 func (f countedFile) Close() error {
 	err := f.File.Close()
@@ -48,4 +48,4 @@ func (f countedFile) Close() error {
 }
 
 // Scarce reports whether more files are open than the limit allows.
-func (f *files) Scarce() bool { return f.open.Load() > f.limit }
+func (f *Files) Scarce() bool { return f.open.Load() > f.limit }

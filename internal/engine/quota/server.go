@@ -31,7 +31,7 @@ type Batching struct {
 // Server has the limits of a server, and counts what its streams store.
 type Server struct {
 	Disk  *Disk
-	Files *files
+	Files *Files
 
 	limits atomic.Pointer[Limits]
 	stored [2]atomic.Int64 // message bytes, by type of storage
