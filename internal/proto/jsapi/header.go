@@ -41,8 +41,6 @@ const (
 const (
 	ScheduleNextPurge = "purge"
 	MarkerMaxAge      = "MaxAge"
-	MarkerPurge       = "Purge"
-	MarkerRemove      = "Remove"
 )
 
 // Headers of messages from direct gets and republished messages.
@@ -71,7 +69,6 @@ const (
 const (
 	HdrRequiredAPILevel = "Nats-Required-Api-Level"
 	HdrStreamIdentity   = "Nats-Stream-Identity"
-	HdrResponseType     = "Nats-Response-Type"
 )
 
 // APILevel is the level that this server supports: 5 matches nats-server 2.15.

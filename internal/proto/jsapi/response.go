@@ -246,27 +246,3 @@ type PubAckResponse struct {
 	Error *Error `json:"error,omitempty"`
 	*PubAck
 }
-
-// CounterValue is the body of a message in a stream of counters.
-type CounterValue struct {
-	Value string `json:"val"`
-}
-
-// BatchAck, BatchGap and BatchError are sent for messages of a fast batch, with the types "ack", "gap" and "err".
-type BatchAck struct {
-	Type string `json:"type"`
-	Seq  uint64 `json:"seq"`
-	Msgs uint16 `json:"msgs"`
-}
-
-type BatchGap struct {
-	Type            string `json:"type"`
-	ExpectedLastSeq uint64 `json:"last_seq"`
-	Seq             uint64 `json:"seq"`
-}
-
-type BatchError struct {
-	Type  string `json:"type"`
-	Seq   uint64 `json:"seq"`
-	Error *Error `json:"error"`
-}

@@ -161,9 +161,6 @@ func DomainLen(subj string) int {
 	return 0
 }
 
-// TypeSystemOverloaded is the type of the response to any call if too many others are waiting.
-const TypeSystemOverloaded = responseType + "system_overloaded"
-
 func (c Call) String() string { return callTable[c].verb }
 
 // ResponseType returns the "type" field of the response, or "" if the response is a message rather than JSON.

@@ -228,12 +228,6 @@ type Profile struct {
 	Error   string `json:"error"`
 }
 
-// Expvars is the data of EXPVARZ.
-type Expvars struct {
-	Memstats json.RawMessage `json:"memstats"`
-	Cmdline  json.RawMessage `json:"cmdline"`
-}
-
 // SubsRequest asks how many client subscriptions an account has to a subject. Queue is nil for any. Always requests a
 // response even if the number is 0: nats-server does not respond if the account has no clients.
 type SubsRequest struct {

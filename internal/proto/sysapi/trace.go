@@ -89,7 +89,6 @@ type TraceEgress struct {
 const (
 	TraceNoEcho       = "Not delivered because of no echo"
 	TraceSubDenied    = "Not delivered because subscription denies this subject"
-	TracePubDenied    = "Not delivered because publish denied for this subject"
 	TraceSubClosed    = "Not delivered because subscription is closed"
 	TraceClientClosed = "Not delivered because client is closed"
 	TraceSubExceeded  = "Not delivered because auto-unsubscribe exceeded"
