@@ -140,9 +140,6 @@ func (f *File) adopt(o *opened) {
 	f.rotateAt, f.torn = f.sizeLimit, false
 }
 
-// Path returns the name under which the file was opened.
-func (f *File) Path() string { return f.path }
-
 // Write appends p, which must consist of whole lines, and rotates the file if it has become too large. If the file
 // cannot be written, for example because the disk is full, the line goes to the fallback. The error is ErrClosed, or
 // the errors of both the file and the fallback.

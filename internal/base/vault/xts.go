@@ -11,7 +11,6 @@ import (
 const (
 	blockSize  = aes.BlockSize
 	sectorSize = 512
-	inSector   = sectorSize / blockSize
 	xtsKeySize = 64
 )
 

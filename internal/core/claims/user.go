@@ -50,11 +50,9 @@ type Login struct {
 
 // Grant is what a user may do.
 type Grant struct {
-	// Permissions are nil if nothing is restricted. Set is compiled from them. Default: they are the account's default
-	// permissions.
+	// Permissions are nil if nothing is restricted. Set is compiled from them.
 	Permissions *perm.Permissions
 	Set         *perm.Set
-	Default     bool
 	// Bearer: the JWT alone is enough, without a signature over the nonce.
 	Bearer, ProxyRequired bool
 	// Limits; jwt.NoLimit means none.
@@ -136,7 +134,7 @@ func (a *Account) grant(u *User, rules *jwt.UserPermissionLimits, at *Login) (*G
 		MaxSubscriptions: rules.Subs, MaxPayload: rules.Payload, Until: until,
 	}
 	if g.Permissions == nil {
-		g.Permissions, g.Set, g.Default = a.Permissions, a.set, true
+		g.Permissions, g.Set = a.Permissions, a.set
 		return g, nil
 	}
 	var err error

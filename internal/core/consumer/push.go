@@ -12,7 +12,6 @@ const (
 // push holds what only push consumers need.
 type push struct {
 	bound   bool  // a client subscribes to the deliver subject
-	last    int64 // when something was sent
 	beat    int64 // when the next heartbeat is due; 0: never
 	allowed int64 // when the rate limit allows the next message
 
@@ -49,7 +48,6 @@ func (p *push) stalled() bool { return p.subject != "" && p.unread > p.window }
 func (p *push) ready(now int64) bool { return p.bound && !p.stalled() && now >= p.allowed }
 
 func (p *push) sent(d *Dispatch, now int64, c *candidate, delivery *jsapi.Delivery, out Outlet) {
-	p.last = now
 	if d.config.Heartbeat > 0 {
 		p.beat = jsapi.Later(now, d.config.Heartbeat)
 	}

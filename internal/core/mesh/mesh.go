@@ -74,9 +74,6 @@ func New(self Self, opts Options) *Mesh {
 	return m
 }
 
-// ClusterName is the name in force.
-func (m *Mesh) ClusterName() string { return m.cluster }
-
 // ClientURLsByServer returns the addresses at which clients reach the other servers, by server id. Servers that accept
 // no new clients are left out.
 func (m *Mesh) ClientURLsByServer() map[string][]string {

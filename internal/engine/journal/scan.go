@@ -10,8 +10,7 @@ type window struct {
 	file *file
 	buf  []byte
 	from int64 // where buf begins
-	err  error // of the last failed read,
-	bad  int64 // and its position
+	err  error // of the last failed read
 }
 
 const windowSize = 4 << 20
@@ -25,7 +24,7 @@ func (w *window) at(off int64, n int) []byte {
 		}
 		got, err := w.file.f.ReadAt(w.buf[:size], off)
 		if err != nil && !errors.Is(err, io.EOF) {
-			w.err, w.bad = err, off+int64(got)
+			w.err = err
 		}
 		w.buf, w.from = w.buf[:got], off
 	}

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"strconv"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"dunlin/internal/base/task"
@@ -49,7 +48,6 @@ type Client struct {
 
 	account *account.Account
 	group   *task.Group
-	dropped atomic.Int64
 
 	mu     sync.Mutex
 	queue  []item
@@ -83,9 +81,6 @@ func New(acc *account.Account, group *task.Group, cluster string, seed uint64) *
 
 // Account is the client's.
 func (c *Client) Account() *account.Account { return c.account }
-
-// Dropped is how many messages arrived while the queue was full.
-func (c *Client) Dropped() int64 { return c.dropped.Load() }
 
 // Subscription ends with Unsubscribe.
 type Subscription struct {
@@ -259,7 +254,6 @@ func (c *Client) add(i item) bool {
 	c.mu.Lock()
 	if c.closed || len(c.queue) >= queueMax || c.bytes > 0 && c.bytes+i.size() > bytesMax {
 		c.mu.Unlock()
-		c.dropped.Add(1)
 		return false
 	}
 	body := append(append(make([]byte, 0, i.size()), m.Header...), m.Payload...)

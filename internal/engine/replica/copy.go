@@ -151,7 +151,6 @@ func (c *Reading) End() (at journal.Position, rest []byte, err error) {
 // Copy is the state of another server's replica, next to the files of this one. Unless stated otherwise, it may be used
 // by a different goroutine than the replica.
 type Copy struct {
-	replica *Replica
 	base    *Base
 	options store.Options
 	store   *store.Store // nil until something is added
@@ -185,7 +184,7 @@ func (r *Replica) BeginCopy(base *Base) (*Copy, error) {
 			return nil, errSpoiled
 		}
 	}
-	r.copying = &Copy{replica: r, base: base, options: r.storeOptions()}
+	r.copying = &Copy{base: base, options: r.storeOptions()}
 	return r.copying, nil
 }
 
@@ -335,7 +334,7 @@ func (r *Replica) Reopen() error {
 
 // writeFiles writes a stream in memory to its folder, from which it is opened when several servers share its log.
 func (r *Replica) writeFiles() (err error) {
-	c := &Copy{replica: r, options: store.Options{FS: r.o.FS, Dir: r.o.Dir, SegmentBytes: r.o.SegmentBytes}}
+	c := &Copy{options: store.Options{FS: r.o.FS, Dir: r.o.Dir, SegmentBytes: r.o.SegmentBytes}}
 	defer func() { err = errors.Join(err, c.Discard()) }()
 	reading := r.Read(0, nil)
 	defer reading.Close()

@@ -11,9 +11,6 @@ import (
 func (s *Store) First() uint64 { return s.state.First }
 func (s *Store) Last() uint64  { return s.state.Last }
 
-// fewSubjects is up to how many subjects of a filter are looked up one by one, instead of scanning all messages.
-const fewSubjects = 8
-
 // Next is the first message at or after seq that matches one of the filters; no filter, or an empty one, matches all.
 // ok is false if there is none. An unreadable message ends the search, and [Store.Err] returns the reason.
 func (s *Store) Next(filters []string, seq uint64) (m stream.Meta, ok bool) {

@@ -238,13 +238,6 @@ func (p *pair) whole(t *rapid.T) {
 	if err != nil || !slices.Equal(got, want) {
 		t.Fatalf("gaps %v, %v; want %v", got, err, want)
 	}
-	time := rapid.Int64Range(0, 3000).Draw(t, "since")
-	seq, err := p.Since(time)
-	m, ok := p.Next(nil, seq)
-	at := slices.IndexFunc(p.msgs, func(m message) bool { return m.time >= time })
-	if err != nil || ok != (at >= 0) || ok && m.Seq != p.msgs[at].seq {
-		t.Fatalf("the first message since %d: %+v, %v, %v; want that at %d", time, m, ok, err, at)
-	}
 }
 
 type text string

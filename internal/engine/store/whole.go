@@ -1,7 +1,5 @@
 package store
 
-import "sort"
-
 // Gaps calls visit for the sequences between First and Last that have no message, as ranges including both ends, until
 // visit returns false.
 func (s *Store) Gaps(visit func(from, to uint64) bool) error {
@@ -72,25 +70,4 @@ func (s *Store) GapsIn(from uint64, visit func(from, to uint64)) (next uint64, e
 		visit(from, g.last)
 	}
 	return g.last + 1, nil
-}
-
-// Since is the first sequence whose message has this time or a later one, or one more than Last. The message itself may
-// no longer exist.
-func (s *Store) Since(time int64) (uint64, error) {
-	var failed error
-	at := sort.Search(len(s.segments), func(i int) bool {
-		g := s.segments[i]
-		if err := s.load(g); err != nil {
-			failed = err
-		}
-		return failed != nil || g.n > 0 && g.time(g.n-1) >= time
-	})
-	if failed != nil || at == len(s.segments) {
-		return s.state.Last + 1, failed
-	}
-	g := s.segments[at]
-	if err := s.load(g); err != nil {
-		return 0, err
-	}
-	return g.seq(sort.Search(g.n, func(i int) bool { return g.time(i) >= time })), nil
 }

@@ -16,7 +16,6 @@ import (
 const (
 	DefaultHost                  = "0.0.0.0"
 	DefaultPort                  = 4222
-	DefaultHTTPPort              = 8222
 	DefaultMaxConnections        = 64 * 1024
 	DefaultMaxControlLine        = 4096
 	DefaultMaxPayload            = 1 << 20

@@ -55,14 +55,6 @@ func openTo(o Options, stderr *os.File) (*Logging, error) {
 // writes to standard error.
 func (l *Logging) Logger() *slog.Logger { return l.logger }
 
-// SetLevels enables or disables levels below Info.
-func (l *Logging) SetLevels(debug, trace bool) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.opts.Debug, l.opts.Trace = debug, trace
-	l.out.want.Store(l.opts.want())
-}
-
 func (o *Options) want() (want uint32) {
 	if o.Debug {
 		want |= wantDebug

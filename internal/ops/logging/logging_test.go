@@ -191,10 +191,19 @@ func TestFormatAndLimitsChangeOnTheOpenFile(t *testing.T) {
 
 func TestLevelsSwitchWhileRunning(t *testing.T) {
 	l, stderr := openLog(t, Options{Time: true})
+	setDebug := func(on bool) {
+		change, err := l.Prepare(Options{Time: true, Debug: on})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := change.Commit(); err != nil {
+			t.Fatal(err)
+		}
+	}
 	l.Logger().Debug("1")
-	l.SetLevels(true, false)
+	setDebug(true)
 	l.Logger().Debug("2")
-	l.SetLevels(false, false)
+	setDebug(false)
 	l.Logger().Debug("3")
 	if got := texts(t, content(t, stderr.Name())); len(got) != 1 || got[0] != "DBG 2" {
 		t.Errorf("standard error has %q", got)

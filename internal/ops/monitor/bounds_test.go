@@ -27,8 +27,8 @@ func TestRingKeepsTheLatest(t *testing.T) {
 	for _, c := range r.Snapshot() {
 		ids = append(ids, c.ID)
 	}
-	if !slices.Equal(ids, []uint64{2, 3, 4}) || r.Total() != 5 {
-		t.Errorf("ring holds %v of %d", ids, r.Total())
+	if !slices.Equal(ids, []uint64{2, 3, 4}) {
+		t.Errorf("ring holds %v", ids)
 	}
 	r.Add(Conn{Reason: sysapi.Kicked}, nil)
 	r.Add(Conn{Reason: 200}, nil)
@@ -40,7 +40,7 @@ func TestRingKeepsTheLatest(t *testing.T) {
 	none.Add(Conn{}, nil)
 	zero := NewRing(0)
 	zero.Add(Conn{}, nil)
-	if none.Snapshot() != nil || len(zero.Snapshot()) != 0 || zero.Total() != 1 {
+	if none.Snapshot() != nil || len(zero.Snapshot()) != 0 || zero.ByReason()[""] != 1 {
 		t.Error("a ring of nothing holds something")
 	}
 }

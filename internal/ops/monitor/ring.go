@@ -26,14 +26,13 @@ type Closed struct {
 // Ring remembers the connections that were closed most recently. When it is full, the oldest one is dropped. A nil Ring
 // is always empty.
 type Ring struct {
-	mu    sync.Mutex
-	all   []*Closed // grows up to max, then next is the oldest
-	next  int
-	max   int
-	total uint64
-	by    [256]uint64 // totals by reason
-	subs  int         // of all entries
-	bare  int         // how many of the oldest have no subscriptions left to drop
+	mu   sync.Mutex
+	all  []*Closed // grows up to max, then next is the oldest
+	next int
+	max  int
+	by   [256]uint64 // totals by reason
+	subs int         // of all entries
+	bare int         // how many of the oldest have no subscriptions left to drop
 }
 
 // NewRing returns a Ring for up to max connections; with 0 or less, it remembers none.
@@ -87,7 +86,6 @@ func (r *Ring) Count(reason sysapi.CloseReason) {
 }
 
 func (r *Ring) count(reason sysapi.CloseReason) {
-	r.total++
 	r.by[reason]++
 }
 
@@ -109,16 +107,6 @@ func (r *Ring) Snapshot() []*Closed {
 	list := make([]*Closed, 0, len(r.all))
 	list = append(list, r.all[r.next:]...)
 	return append(list, r.all[:r.next]...)
-}
-
-// Total is how many connections were added in total.
-func (r *Ring) Total() uint64 {
-	if r == nil {
-		return 0
-	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.total
 }
 
 // ByReason is how many connections were added in total, by the text of the reason; reasons that never occurred are

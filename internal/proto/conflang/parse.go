@@ -56,7 +56,7 @@ func Parse(name string, data []byte, src Source) (*Tree, error) {
 	if len(r.errs) > 0 {
 		return nil, r.errs
 	}
-	return &Tree{Root: root, Files: r.files, size: r.total}, nil
+	return &Tree{Root: root, size: r.total}, nil
 }
 
 // run is the state that one parse shares over all its files.

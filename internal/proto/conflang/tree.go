@@ -174,9 +174,6 @@ func (m *Map) put(e *Entry) {
 // Tree is a whole configuration, includes merged in.
 type Tree struct {
 	Root *Map
-	// Files are the names of all files that were read, the first one first.
-	Files []string
-
 	size int64 // of the files together, in bytes
 }
 
