@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"dunlin/internal/base/netx"
+	"dunlin/internal/base/task"
 	"dunlin/internal/peer/client"
 	"dunlin/internal/peer/conn"
 )
@@ -58,29 +59,22 @@ func (s *idleClients) resume(id uint64) {
 
 // sweep parks idle clients.
 func (s *idleClients) sweep(ctx context.Context) {
-	tick := time.NewTicker(sweepEvery)
-	defer tick.Stop()
 	var released time.Time
 	before, kept := 0, 0 // parked clients at the last sweep and at the last release
 	slack := newSlack()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case now := <-tick.C:
-			parked := 0
-			s.clients.each(func(c *client.Client) {
-				if c.Idle(now) {
-					parked++
-				}
-			})
-			kept = min(kept, parked)
-			if s.alone && now.Sub(released) >= releaseEvery && (slack.worthReleasing() || parked == before && parked-kept >= releaseAfter) {
-				debug.FreeOSMemory()
-				released, kept = now, parked
+	for now := range task.Ticks(ctx, sweepEvery) {
+		parked := 0
+		s.clients.each(func(c *client.Client) {
+			if c.Idle(now) {
+				parked++
 			}
-			before = parked
+		})
+		kept = min(kept, parked)
+		if s.alone && now.Sub(released) >= releaseEvery && (slack.worthReleasing() || parked == before && parked-kept >= releaseAfter) {
+			debug.FreeOSMemory()
+			released, kept = now, parked
 		}
+		before = parked
 	}
 }
 

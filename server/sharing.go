@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"dunlin/internal/base/task"
 	"dunlin/internal/core/account"
 	"dunlin/internal/engine/latency"
 	"dunlin/internal/engine/local"
@@ -166,19 +167,12 @@ func (s *meters) of(a *account.Account) *latency.Meter {
 
 // watchLate reports requests that were not answered in time.
 func (s *meters) watchLate(ctx context.Context) {
-	tick := time.NewTicker(time.Second)
-	defer tick.Stop()
-	for {
-		select {
-		case now := <-tick.C:
-			for _, a := range s.tenants.all() {
-				account.GiveUp(a.Late(now.UnixNano()))
-			}
-			if s.distant != nil {
-				s.distant.Late(now)
-			}
-		case <-ctx.Done():
-			return
+	for now := range task.Ticks(ctx, time.Second) {
+		for _, a := range s.tenants.all() {
+			account.GiveUp(a.Late(now.UnixNano()))
+		}
+		if s.distant != nil {
+			s.distant.Late(now)
 		}
 	}
 }

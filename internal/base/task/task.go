@@ -2,6 +2,7 @@ package task
 
 import (
 	"context"
+	"iter"
 	"runtime/pprof"
 	"sync"
 	"time"
@@ -185,5 +186,23 @@ func Sleep(ctx context.Context, d time.Duration) bool {
 		return false
 	case <-t.C:
 		return true
+	}
+}
+
+// Ticks yields the time once per interval, until ctx ends. Like a time.Ticker, it drops ticks while the loop is busy.
+func Ticks(ctx context.Context, interval time.Duration) iter.Seq[time.Time] {
+	return func(yield func(time.Time) bool) {
+		t := time.NewTicker(interval)
+		defer t.Stop()
+		for {
+			select {
+			case <-ctx.Done():
+				return
+			case now := <-t.C:
+				if !yield(now) {
+					return
+				}
+			}
+		}
 	}
 }

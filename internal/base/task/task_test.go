@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"runtime"
 	"runtime/pprof"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -226,4 +227,25 @@ func TestPanicCrashesTheProcess(t *testing.T) {
 	if err == nil || !bytes.Contains(out, []byte("invariant broken on purpose")) {
 		t.Fatalf("the process ended with %v:\n%s", err, out)
 	}
+}
+
+func TestTicksEndWithTheContextOrTheLoop(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), 3500*time.Millisecond)
+		defer cancel()
+		start := time.Now()
+		var got []time.Duration
+		for now := range Ticks(ctx, time.Second) {
+			got = append(got, now.Sub(start))
+		}
+		if want := []time.Duration{time.Second, 2 * time.Second, 3 * time.Second}; !slices.Equal(got, want) {
+			t.Errorf("ticks after %v, want %v", got, want)
+		}
+		for range Ticks(t.Context(), time.Second) {
+			break
+		}
+		if passed := time.Since(start); passed != 4500*time.Millisecond {
+			t.Errorf("the second loop ended after %v", passed)
+		}
+	})
 }

@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"time"
+
+	"dunlin/internal/base/task"
 )
 
 const (
@@ -100,14 +102,7 @@ func (d *Directory) recheck(id string) {
 // Retry keeps trying to load the accounts in which other servers have interest, until ctx ends. It fetches one at a
 // time, so unknown accounts cause little work however many there are.
 func (d *Directory) Retry(ctx context.Context, wanted func(id string) bool) {
-	tick := time.NewTicker(retryFirst)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
+	for range task.Ticks(ctx, retryFirst) {
 		for _, id := range d.dueRequests() {
 			if ctx.Err() == nil && d.keepRequest(id, wanted(id)) {
 				d.attempt(ctx, id)

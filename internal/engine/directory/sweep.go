@@ -3,6 +3,8 @@ package directory
 import (
 	"context"
 	"time"
+
+	"dunlin/internal/base/task"
 )
 
 // sweepEvery is how often the directory looks for unused accounts. Accounts that are unused twice in a row are dropped.
@@ -11,15 +13,8 @@ const sweepEvery = 5 * time.Minute
 // Sweep drops accounts that are no longer in use, until ctx ends. They are loaded again when somebody logs in,
 // or another server has interest in them.
 func (d *Directory) Sweep(ctx context.Context, used func(id string) bool) {
-	tick := time.NewTicker(sweepEvery)
-	defer tick.Stop()
 	idle := make(map[string]bool)
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
+	for range task.Ticks(ctx, sweepEvery) {
 		before := idle
 		idle = make(map[string]bool)
 		var gone []string

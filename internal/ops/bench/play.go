@@ -81,10 +81,7 @@ func (b *Bench) play(ctx context.Context, s *Scenario, server *Server) (*Figures
 // interrupt ends the preparations. The measurement ends on its own, so that its last messages count.
 func (p *play) interrupt() {
 	if p.started.Load() {
-		select {
-		case <-time.After(endWait):
-		case <-p.ctx.Done():
-		}
+		task.Sleep(p.ctx, endWait)
 	}
 	p.fail(context.Canceled)
 }
@@ -154,8 +151,6 @@ func (p *play) record(h *Histogram) {
 
 // watch reports progress, and ends a run that has stalled.
 func (p *play) watch(end context.Context, scenario string, progress func(string, float64, float64)) {
-	every := time.NewTicker(look)
-	defer every.Stop()
 	before, begin, moved := uint64(0), time.Now(), time.Now()
 	prepare := time.AfterFunc(prepareMax, func() {
 		if !p.started.Load() {
@@ -163,12 +158,7 @@ func (p *play) watch(end context.Context, scenario string, progress func(string,
 		}
 	})
 	defer prepare.Stop()
-	for {
-		select {
-		case <-end.Done():
-			return
-		case <-every.C:
-		}
+	for range task.Ticks(end, look) {
 		now := p.arrived.Load()
 		if !p.started.Load() {
 			begin, moved = time.Now(), time.Now()

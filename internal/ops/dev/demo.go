@@ -126,15 +126,8 @@ func (d *Demo) publish(ctx context.Context, n *demoNode) error {
 		}
 		return ctx.Err()
 	}
-	ticks := time.NewTicker(tick)
-	defer ticks.Stop()
 	began, sent := time.Now(), 0
-	for {
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-ticks.C:
-		}
+	for range task.Ticks(ctx, tick) {
 		due := int(time.Since(began).Seconds()*float64(d.rate)) - sent
 		if most := max(d.rate/10, 1); due > most {
 			// After the machine was suspended, there is nothing to catch up on.
@@ -145,6 +138,7 @@ func (d *Demo) publish(ctx context.Context, n *demoNode) error {
 		}
 		sent += due
 	}
+	return ctx.Err()
 }
 
 // report updates the live line.

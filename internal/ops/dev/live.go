@@ -292,10 +292,8 @@ func (l *liveCluster) updateTable(ctx context.Context, typed *term.Terminal) {
 		}
 		l.pollNodes(ctx)
 		l.drawTable()
-		select {
-		case <-ctx.Done():
+		if !task.Sleep(ctx, pollInterval) {
 			return
-		case <-time.After(pollInterval):
 		}
 	}
 }

@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"time"
+
+	"dunlin/internal/base/task"
 )
 
 const (
@@ -42,16 +44,9 @@ func (s *storer) create() error {
 
 // publish sends rate messages a second or, if rate is 0, as many as are acknowledged.
 func (s *storer) publish(ctx context.Context, rate int) error {
-	ticks := time.NewTicker(tick)
-	defer ticks.Stop()
 	var acked, waiting, due int
 	var heard time.Time
-	for {
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-ticks.C:
-		}
+	for range task.Ticks(ctx, tick) {
 		now, silence := int(s.received.Load()), silenceMax
 		if now == 0 {
 			silence = silenceMaxFirst
@@ -73,4 +68,5 @@ func (s *storer) publish(ctx context.Context, rate int) error {
 		}
 		waiting += due
 	}
+	return ctx.Err()
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"dunlin/internal/base/task"
 	"dunlin/internal/proto/jsapi"
 )
 
@@ -149,9 +150,7 @@ func poll(ctx context.Context, done func() (bool, error)) error {
 		if ok, err := done(); ok || err != nil {
 			return err
 		}
-		select {
-		case <-time.After(delay):
-		case <-ctx.Done():
+		if !task.Sleep(ctx, delay) {
 			return context.Cause(ctx)
 		}
 	}

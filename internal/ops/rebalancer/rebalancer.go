@@ -69,15 +69,8 @@ func (r *Rebalancer) Start(*config.Options) error {
 }
 
 func (r *Rebalancer) run(ctx context.Context) {
-	tick := time.NewTicker(balance.Every)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case now := <-tick.C:
-			r.step(now)
-		}
+	for now := range task.Ticks(ctx, balance.Every) {
+		r.step(now)
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"dunlin/internal/base/task"
 	"dunlin/internal/core/account"
 	"dunlin/internal/core/history"
 	"dunlin/internal/proto/subject"
@@ -115,17 +116,7 @@ func (s *System) run(ctx context.Context) {
 }
 
 func pause(ctx context.Context, d time.Duration) bool {
-	if d < time.Millisecond {
-		return true
-	}
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-ctx.Done():
-		return false
-	case <-t.C:
-		return true
-	}
+	return d < time.Millisecond || task.Sleep(ctx, d)
 }
 
 // connsSubjects are the subjects of the event. nats-server still reads the old one.

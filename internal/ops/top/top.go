@@ -8,6 +8,7 @@ import (
 	"os"
 	"time"
 
+	"dunlin/internal/base/task"
 	"dunlin/internal/ops/logging"
 	"dunlin/internal/ops/output"
 	"dunlin/internal/ops/remote"
@@ -67,10 +68,7 @@ func Run(ctx context.Context, monitor *remote.Monitor, o *Options, stdout *os.Fi
 		if err == nil {
 			before = now
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(o.Every):
-		}
+		task.Sleep(ctx, o.Every)
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"dunlin/internal/base/task"
 	"dunlin/internal/core/account"
 	"dunlin/internal/core/sublist"
 	"dunlin/internal/engine/broker"
@@ -99,16 +100,9 @@ func (w *way) Deliver(run []wire.Msg, s *sublist.Sub, b *sublist.Batch) int {
 
 // tick counts seconds, and closes return paths that have expired.
 func (g *Gateways) tick(ctx context.Context) {
-	every := time.NewTicker(time.Second)
-	defer every.Stop()
-	for {
-		select {
-		case <-every.C:
-			for a := range g.ways.expire(g.clock.Add(1)) {
-				a.Tell(false)
-			}
-		case <-ctx.Done():
-			return
+	for range task.Ticks(ctx, time.Second) {
+		for a := range g.ways.expire(g.clock.Add(1)) {
+			a.Tell(false)
 		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"dunlin/internal/base/task"
 	"dunlin/internal/peer/conn"
 	"dunlin/internal/proto/sysapi"
 )
@@ -130,10 +131,7 @@ func (d *dialer) run(ctx context.Context) {
 			migrated = true
 			d.nodes.group.Go("migrate", func(context.Context) { d.nodes.server.HubLost() })
 		}
-		select {
-		case <-time.After(pause.after(how, d.nodes.cfg.Load().Reconnect)):
-		case <-ctx.Done():
-		}
+		task.Sleep(ctx, pause.after(how, d.nodes.cfg.Load().Reconnect))
 	}
 }
 
