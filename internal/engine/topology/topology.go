@@ -34,15 +34,12 @@ const dialTimeout = time.Second
 
 // Shell runs a machine.
 type Shell[M Machine[E], E any] struct {
+	Listener
 	machine M
 	host    Host[E]
 	group   *task.Group
 	log     *slog.Logger
 	calls   chan call[M, E]
-
-	mu       sync.Mutex
-	listener net.Listener
-	accepts  chan struct{} // closed when accepting has ended
 }
 
 // call is one event for the machine.
@@ -127,46 +124,58 @@ func connect(ctx context.Context, addr string) (net.Conn, error) {
 
 // Listen accepts connections of other servers at addr.
 func (s *Shell[M, E]) Listen(addr string) (net.Addr, error) {
-	l, err := netx.Listen(addr)
+	return s.Open(s.group, addr, s.host.Admit, func(err error, pause time.Duration) {
+		s.log.Error("Cannot accept connections of other servers; trying again", "error", err, "after", pause)
+	})
+}
+
+// Listener is a port for other servers. Its zero value is closed.
+type Listener struct {
+	mu      sync.Mutex
+	socket  net.Listener
+	accepts chan struct{} // closed when accepting has ended
+}
+
+// Open passes the connections at addr to admit, in a goroutine of group. failed is called as by [netx.AcceptAll].
+func (l *Listener) Open(group *task.Group, addr string, admit func(net.Conn), failed func(error, time.Duration)) (net.Addr, error) {
+	socket, err := netx.Listen(addr)
 	if err != nil {
 		return nil, err
 	}
 	done := make(chan struct{})
-	s.mu.Lock()
-	s.listener, s.accepts = l, done
-	s.mu.Unlock()
-	if !s.group.Go("accept", func(ctx context.Context) {
+	l.mu.Lock()
+	l.socket, l.accepts = socket, done
+	l.mu.Unlock()
+	if !group.Go("accept", func(ctx context.Context) {
 		defer close(done)
-		netx.AcceptAll(ctx, l, s.host.Admit, func(err error, pause time.Duration) {
-			s.log.Error("Cannot accept connections of other servers; trying again", "error", err, "after", pause)
-		})
+		netx.AcceptAll(ctx, socket, admit, failed)
 	}) {
 		close(done)
-		return nil, errors.Join(net.ErrClosed, l.Close())
+		return nil, errors.Join(net.ErrClosed, socket.Close())
 	}
-	return l.Addr(), nil
+	return socket.Addr(), nil
 }
 
 // Addr is the address at which other servers are accepted, nil if there is none.
-func (s *Shell[M, E]) Addr() net.Addr {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.listener == nil {
+func (l *Listener) Addr() net.Addr {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.socket == nil {
 		return nil
 	}
-	return s.listener.Addr()
+	return l.socket.Addr()
 }
 
 // StopListening closes the listener. When it returns, no more connection is being accepted.
-func (s *Shell[M, E]) StopListening() error {
-	s.mu.Lock()
-	l, done := s.listener, s.accepts
-	s.listener = nil
-	s.mu.Unlock()
-	if l == nil {
+func (l *Listener) StopListening() error {
+	l.mu.Lock()
+	socket, done := l.socket, l.accepts
+	l.socket = nil
+	l.mu.Unlock()
+	if socket == nil {
 		return nil
 	}
-	err := l.Close()
+	err := socket.Close()
 	<-done
 	return err
 }

@@ -15,6 +15,7 @@ import (
 	"dunlin/internal/base/task"
 	"dunlin/internal/core/account"
 	"dunlin/internal/core/forward"
+	"dunlin/internal/engine/topology"
 	"dunlin/internal/peer/conn"
 	"dunlin/internal/peer/link"
 	"dunlin/internal/proto/routewire"
@@ -42,21 +43,20 @@ type Server interface {
 
 // Nodes manages the leaf nodes of a server, and its hubs.
 type Nodes struct {
-	server Server
-	log    *slog.Logger
-	group  *task.Group
-	cfg    atomic.Pointer[Config]
-	limits atomic.Pointer[conn.Limits]
-	dial   func(ctx context.Context, addr string) (net.Conn, error) // netx.Dial, except in simulations
-	totals link.Totals
-	every  atomic.Int64 // only one in this many failures to connect is logged
+	listener topology.Listener
+	server   Server
+	log      *slog.Logger
+	group    *task.Group
+	cfg      atomic.Pointer[Config]
+	limits   atomic.Pointer[conn.Limits]
+	dial     func(ctx context.Context, addr string) (net.Conn, error) // netx.Dial, except in simulations
+	totals   link.Totals
+	every    atomic.Int64 // only one in this many failures to connect is logged
 
-	mu       sync.Mutex
-	listener net.Listener
-	accepts  chan struct{} // closed when accepting has ended
-	all      map[*Conn]bool
-	dialers  []*dialer
-	closed   bool
+	mu      sync.Mutex
+	all     map[*Conn]bool
+	dialers []*dialer
+	closed  bool
 	// up contains the registered connections by account. The map is never modified.
 	up   atomic.Pointer[map[*account.Account][]*Conn]
 	urls atomic.Pointer[addresses] // nil without a cluster
@@ -87,35 +87,13 @@ func (n *Nodes) Config() *Config { return n.cfg.Load() }
 
 // Listen accepts leaf nodes at addr.
 func (n *Nodes) Listen(addr string) (net.Addr, error) {
-	l, err := netx.Listen(addr)
-	if err != nil {
-		return nil, err
-	}
-	done := make(chan struct{})
-	n.mu.Lock()
-	n.listener, n.accepts = l, done
-	n.mu.Unlock()
-	if !n.group.Go("accept", func(ctx context.Context) {
-		defer close(done)
-		netx.AcceptAll(ctx, l, n.admit, func(err error, pause time.Duration) {
-			n.log.Error("Cannot accept leaf nodes; trying again", "error", err, "after", pause)
-		})
-	}) {
-		close(done)
-		return nil, errors.Join(net.ErrClosed, l.Close())
-	}
-	return l.Addr(), nil
+	return n.listener.Open(n.group, addr, n.admit, func(err error, pause time.Duration) {
+		n.log.Error("Cannot accept leaf nodes; trying again", "error", err, "after", pause)
+	})
 }
 
 // Addr returns the address for leaf nodes, or nil if there is none.
-func (n *Nodes) Addr() net.Addr {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if n.listener == nil {
-		return nil
-	}
-	return n.listener.Addr()
-}
+func (n *Nodes) Addr() net.Addr { return n.listener.Addr() }
 
 // Dial connects to the remotes in the configuration, and disconnects from others.
 func (n *Nodes) Dial() {
@@ -161,17 +139,9 @@ func (n *Nodes) LameDuck() {
 }
 
 func (n *Nodes) stopListening() {
-	n.mu.Lock()
-	l, done := n.listener, n.accepts
-	n.listener = nil
-	n.mu.Unlock()
-	if l == nil {
-		return
-	}
-	if err := l.Close(); err != nil && !errors.Is(err, net.ErrClosed) {
+	if err := n.listener.StopListening(); err != nil && !errors.Is(err, net.ErrClosed) {
 		n.log.Warn("Closing failed", "what", "leaf node listener", "error", err)
 	}
-	<-done
 }
 
 // Stop ends all connections.
