@@ -162,8 +162,7 @@ const switchTimeout = 5 * time.Second
 func (c *Conn) compress(mode string) {
 	c.mode.Store(&mode)
 	if err := c.Compress(link.LevelOf(mode), switchTimeout); err != nil {
-		c.Say(slog.LevelError, err.Error())
-		c.Fail(sysapi.ProtocolViolation, "")
+		c.Violation(err.Error())
 	}
 }
 
@@ -253,8 +252,7 @@ func (c *Conn) do(op routewire.Op) {
 // inAccount handles the operations that name an account.
 func (c *Conn) inAccount(op routewire.Op) {
 	if !c.known {
-		c.Say(slog.LevelError, "Messages or interest before INFO")
-		c.Fail(sysapi.ProtocolViolation, "")
+		c.Violation("Messages or interest before INFO")
 		return
 	}
 	if c.replicates {
@@ -268,8 +266,7 @@ func (c *Conn) inAccount(op routewire.Op) {
 	case op == routewire.OpMsg:
 		c.message(in)
 	case c.dial == nil:
-		c.Say(slog.LevelError, "Interest on a connection for messages")
-		c.Fail(sysapi.ProtocolViolation, "")
+		c.Violation("Interest on a connection for messages")
 	case in == nil:
 	case op == routewire.OpInterest, op == routewire.OpNoInterest:
 		c.interest(in, op == routewire.OpInterest)
@@ -285,8 +282,7 @@ func (c *Conn) frame() {
 		return // this server has stopped replicating
 	}
 	if err := l.Receive(string(m.Subject), m.Body); err != nil {
-		c.Say(slog.LevelError, "Replication: "+err.Error())
-		c.Fail(sysapi.ProtocolViolation, "")
+		c.Violation("Replication: " + err.Error())
 	}
 }
 
@@ -323,8 +319,7 @@ func (c *Conn) unknownAccount(name string) {
 func (c *Conn) connected(arg []byte) {
 	m, err := routewire.ParseConnect(arg)
 	if err != nil {
-		c.Say(slog.LevelError, err.Error())
-		c.Fail(sysapi.ProtocolViolation, "")
+		c.Violation(err.Error())
 		return
 	}
 	if c.dial != nil || c.sawConnect {
@@ -346,8 +341,7 @@ func (c *Conn) connected(arg []byte) {
 func (c *Conn) info(arg []byte) {
 	info, err := routewire.ParseGatewayInfo(arg)
 	if err != nil {
-		c.Say(slog.LevelError, err.Error())
-		c.Fail(sysapi.ProtocolViolation, "")
+		c.Violation(err.Error())
 		return
 	}
 	switch {

@@ -24,10 +24,7 @@ func (c *Conn) Describe() Description {
 	r, info := c.reg.Load(), c.remote.Load()
 	d := Description{
 		Cluster: r.Cluster, Dialed: r.Dialed, Configured: r.Configured, RemoteID: info.ServerID,
-		LastActivity: c.LastActive(), RTT: c.RTT(), Dropped: c.dropped.Load(),
-	}
-	if in := time.Unix(0, c.LastHeard()); in.After(d.LastActivity) {
-		d.LastActivity = in
+		LastActivity: c.LastActivity(), RTT: c.RTT(), Dropped: c.dropped.Load(),
 	}
 	d.Out, d.Pending = c.Conn.Out()
 	d.In.Msgs, d.In.Bytes = c.In()

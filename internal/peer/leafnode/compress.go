@@ -1,12 +1,10 @@
 package leafnode
 
 import (
-	"log/slog"
 	"time"
 
 	"dunlin/internal/peer/link"
 	"dunlin/internal/proto/routewire"
-	"dunlin/internal/proto/sysapi"
 )
 
 // The hub names its mode in the first INFO. A leaf node that also wants compression answers with an INFO that names the
@@ -38,8 +36,7 @@ func compresses(mode string) bool { return mode != link.ModeOff && mode != link.
 // compress compresses everything that is sent from now on. It returns false if the connection has ended.
 func (c *Conn) compress() bool {
 	if err := c.Compress(link.LevelOf(c.agreed()), switchTimeout); err != nil {
-		c.Say(slog.LevelError, err.Error())
-		c.Fail(sysapi.ProtocolViolation, "")
+		c.Violation(err.Error())
 		return false
 	}
 	return true
@@ -49,8 +46,7 @@ func (c *Conn) compress() bool {
 func (c *Conn) negotiated(arg []byte) {
 	info, err := routewire.ParseLeafInfo(arg)
 	if err != nil {
-		c.Say(slog.LevelError, err.Error())
-		c.Fail(sysapi.ProtocolViolation, "")
+		c.Violation(err.Error())
 		return
 	}
 	if c.agree(info.Compression) && c.compress() {

@@ -404,13 +404,10 @@ func (c *Conn) Describe() Description {
 	p := c.peer.Load()
 	d := Description{
 		ID: p.id, Name: p.name, Cluster: p.cluster, Dialed: c.remote != nil, Leaf: c.Kind == forward.Leaf, Account: c.account.Name,
-		LastActivity: c.LastActive(), RTT: c.RTT(), Dropped: c.dropped.Load(), Compression: c.ModeOf(c.agreed()), Start: c.Start, Version: p.version, WebSocket: c.web,
+		LastActivity: c.LastActivity(), RTT: c.RTT(), Dropped: c.dropped.Load(), Compression: c.ModeOf(c.agreed()), Start: c.Start, Version: p.version, WebSocket: c.web,
 	}
 	if c.user != nil {
 		d.User = c.user.User
-	}
-	if in := time.Unix(0, c.LastHeard()); in.After(d.LastActivity) {
-		d.LastActivity = in
 	}
 	d.Out, d.Pending = c.Conn.Out()
 	d.In.Msgs, d.In.Bytes = c.In()

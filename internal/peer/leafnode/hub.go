@@ -131,8 +131,7 @@ func (c *Conn) expire() {
 func (c *Conn) connected(arg []byte) {
 	m, err := routewire.ParseLeafConnect(arg)
 	if err != nil {
-		c.Say(slog.LevelError, err.Error())
-		c.Fail(sysapi.ProtocolViolation, "")
+		c.Violation(err.Error())
 		return
 	}
 	if c.mode.Load() == nil {
@@ -159,8 +158,7 @@ func (c *Conn) connected(arg []byte) {
 	c.counted = true
 	r, err := ofUser(id.RawPermissions, m.DenyPub)
 	if err != nil {
-		c.Say(slog.LevelError, "The leaf node denies what is not a subject: "+err.Error())
-		c.Fail(sysapi.ProtocolViolation, "")
+		c.Violation("The leaf node denies what is not a subject: " + err.Error())
 		return
 	}
 	if c.isolated = m.Isolate; m.Hub {

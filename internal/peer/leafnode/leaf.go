@@ -40,8 +40,7 @@ func (f first) Consume(buf []byte) (used, need int, ok bool) {
 		c.refused(string(c.parser.Arg))
 	case op == routewire.OpInfo:
 		if c.info, err = routewire.ParseLeafInfo(c.parser.Arg); err != nil {
-			c.Say(slog.LevelError, err.Error())
-			c.Fail(sysapi.ProtocolViolation, "")
+			c.Violation(err.Error())
 		}
 	default:
 		return n, c.parser.Need, true
@@ -176,8 +175,7 @@ func (c *Conn) credentials(at *url.URL) (*routewire.LeafConnect, error) {
 func (c *Conn) heard(arg []byte) {
 	info, err := routewire.ParseLeafInfo(arg)
 	if err != nil {
-		c.Say(slog.LevelError, err.Error())
-		c.Fail(sysapi.ProtocolViolation, "")
+		c.Violation(err.Error())
 		return
 	}
 	if !c.presented { // the first one repeated, compressed
@@ -198,8 +196,7 @@ func (c *Conn) heard(arg []byte) {
 	c.StopTimer()
 	r, err := ofHub(info, c.remote)
 	if err != nil {
-		c.Say(slog.LevelError, "The hub's permissions are not valid: "+err.Error())
-		c.Fail(sysapi.ProtocolViolation, "")
+		c.Violation("The hub's permissions are not valid: " + err.Error())
 		return
 	}
 	p := &peer{

@@ -162,6 +162,12 @@ func (c *Conn) Fail(reason sysapi.CloseReason, text string) {
 	c.End(reason, text)
 }
 
+// Violation logs msg and ends a connection whose other end has broken the protocol. Only the reader may call it.
+func (c *Conn) Violation(msg string) {
+	c.Say(slog.LevelError, msg)
+	c.Fail(sysapi.ProtocolViolation, "")
+}
+
 // Broken ends a connection whose input cannot be parsed. Only the reader may call it.
 func (c *Conn) Broken(err error, at []byte) {
 	c.Settle()
@@ -213,6 +219,15 @@ func (c *Conn) Farewell(remote string) {
 
 // In is the traffic received so far.
 func (c *Conn) In() (msgs, bytes int64) { return c.inMsgs.Load(), c.inBytes.Load() }
+
+// LastActivity is the later of LastActive and the last input, for monitoring.
+func (c *Conn) LastActivity() time.Time {
+	active, heard := c.LastActive(), time.Unix(0, c.LastHeard())
+	if heard.After(active) {
+		return heard
+	}
+	return active
+}
 
 // Awake implements conn.Owner: there is always a reader.
 func (c *Conn) Awake() {}

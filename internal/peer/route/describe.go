@@ -23,11 +23,8 @@ func (c *Conn) Describe() Description {
 		agreed = *m
 	}
 	d := Description{
-		Start: c.Start, LastActivity: c.LastActive(), RTT: c.RTT(), Subs: int64(c.NumSubs()),
+		Start: c.Start, LastActivity: c.LastActivity(), RTT: c.RTT(), Subs: int64(c.NumSubs()),
 		Compression: c.ModeOf(agreed),
-	}
-	if in := time.Unix(0, c.LastHeard()); in.After(d.LastActivity) {
-		d.LastActivity = in
 	}
 	d.Out, d.Pending = c.Conn.Out()
 	d.In.Msgs, d.In.Bytes = c.In()

@@ -144,8 +144,7 @@ func (c *Conn) modeSaid(own *mesh.Info) string {
 func (c *Conn) connected(arg []byte) {
 	m, err := routewire.ParseConnect(arg)
 	if err != nil {
-		c.Say(slog.LevelError, err.Error())
-		c.Fail(sysapi.ProtocolViolation, "")
+		c.Violation(err.Error())
 		return
 	}
 	if c.dial != nil || c.sawConnect {
@@ -185,8 +184,7 @@ func (c *Conn) trusted() bool {
 func (c *Conn) info(arg []byte) {
 	info, err := routewire.ParseInfo(arg)
 	if err != nil {
-		c.Say(slog.LevelError, err.Error())
-		c.Fail(sysapi.ProtocolViolation, "")
+		c.Violation(err.Error())
 		return
 	}
 	switch c.stage {
@@ -235,8 +233,7 @@ func (c *Conn) compress(mode string, info *routewire.Info) {
 		c.Send(routewire.AppendInfo(out, line))
 	}
 	if err := c.Compress(link.LevelOf(mode), switchTimeout); err != nil {
-		c.Say(slog.LevelError, err.Error())
-		c.Fail(sysapi.ProtocolViolation, "")
+		c.Violation(err.Error())
 		return
 	}
 	c.Decompress()

@@ -111,8 +111,7 @@ func (c *Conn) confirm(op routewire.Op) bool {
 // in returns the account of the operation, nil if there are too many that only other servers name.
 func (c *Conn) in() *link.Account {
 	if c.stage != known {
-		c.Say(slog.LevelError, "Messages or interest before INFO")
-		c.Fail(sysapi.ProtocolViolation, "")
+		c.Violation("Messages or interest before INFO")
 		return nil
 	}
 	return c.Named(c.parser.Account)
@@ -144,8 +143,7 @@ func (c *Conn) frame(m *wire.Msg) {
 		return // this server has stopped replicating
 	}
 	if err := l.Receive(string(m.Subject), m.Body); err != nil {
-		c.Say(slog.LevelError, "Replication: "+err.Error())
-		c.Fail(sysapi.ProtocolViolation, "")
+		c.Violation("Replication: " + err.Error())
 	}
 }
 

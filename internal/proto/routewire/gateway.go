@@ -2,8 +2,6 @@ package routewire
 
 import (
 	"crypto/sha256"
-
-	"dunlin/internal/proto/wire"
 )
 
 // GatewayInfo is the INFO between gateways: a server's description of itself, or a command. On routes, servers use it
@@ -51,13 +49,7 @@ const (
 
 // ParseGatewayInfo reads the argument of INFO. Unknown fields are ignored. The error is a
 // *wire.Error.
-func ParseGatewayInfo(arg []byte) (*GatewayInfo, error) {
-	info := new(GatewayInfo)
-	if err := decode(arg, info); err != nil {
-		return nil, &wire.Error{Detail: "INFO: " + err.Error()}
-	}
-	return info, nil
-}
+func ParseGatewayInfo(arg []byte) (*GatewayInfo, error) { return decodeArg[GatewayInfo]("INFO", arg) }
 
 // AppendGatewayInfo appends the INFO line of a gateway, which has no space before the line end.
 func AppendGatewayInfo(dst []byte, info *GatewayInfo) []byte {

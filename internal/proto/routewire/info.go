@@ -84,21 +84,18 @@ type Connect struct {
 
 // ParseInfo reads the argument of INFO. Unknown fields are ignored. The error
 // is a *wire.Error.
-func ParseInfo(arg []byte) (*Info, error) {
-	info := new(Info)
-	if err := decode(arg, info); err != nil {
-		return nil, &wire.Error{Detail: "INFO: " + err.Error()}
-	}
-	return info, nil
-}
+func ParseInfo(arg []byte) (*Info, error) { return decodeArg[Info]("INFO", arg) }
 
 // ParseConnect reads the argument of CONNECT. The error is a *wire.Error.
-func ParseConnect(arg []byte) (*Connect, error) {
-	c := new(Connect)
-	if err := decode(arg, c); err != nil {
-		return nil, &wire.Error{Detail: "CONNECT: " + err.Error()}
+func ParseConnect(arg []byte) (*Connect, error) { return decodeArg[Connect]("CONNECT", arg) }
+
+// decodeArg reads the argument of an operation.
+func decodeArg[T any](verb string, arg []byte) (*T, error) {
+	v := new(T)
+	if err := decode(arg, v); err != nil {
+		return nil, &wire.Error{Detail: verb + ": " + err.Error()}
 	}
-	return c, nil
+	return v, nil
 }
 
 func decode(arg []byte, into any) error {

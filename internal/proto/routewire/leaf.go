@@ -83,21 +83,11 @@ type LeafConnect struct {
 func (c *LeafConnect) Traces() bool { return c.Proto >= protoTracing }
 
 // ParseLeafInfo reads the argument of INFO. Unknown fields are ignored. The error is a *wire.Error.
-func ParseLeafInfo(arg []byte) (*LeafInfo, error) {
-	info := new(LeafInfo)
-	if err := decode(arg, info); err != nil {
-		return nil, &wire.Error{Detail: "INFO: " + err.Error()}
-	}
-	return info, nil
-}
+func ParseLeafInfo(arg []byte) (*LeafInfo, error) { return decodeArg[LeafInfo]("INFO", arg) }
 
 // ParseLeafConnect reads the argument of CONNECT. The error is a *wire.Error.
 func ParseLeafConnect(arg []byte) (*LeafConnect, error) {
-	c := new(LeafConnect)
-	if err := decode(arg, c); err != nil {
-		return nil, &wire.Error{Detail: "CONNECT: " + err.Error()}
-	}
-	return c, nil
+	return decodeArg[LeafConnect]("CONNECT", arg)
 }
 
 // AppendLeafInfo appends the INFO line.
