@@ -220,9 +220,7 @@ func (v *validation) cluster() {
 			v.fail("cluster.routes", "an entry of cluster.routes has no host; expected the form nats://host:port")
 		}
 	}
-	if _, _, err := AdvertiseAddress(c.Advertise, 0); err != nil {
-		v.fail("cluster.cluster_advertise", "cluster.cluster_advertise is %q; expected \"host\" or \"host:port\"", c.Advertise)
-	}
+	v.advertise("cluster.cluster_advertise", c.Advertise)
 	if c.PoolSize < 0 && len(c.Accounts) > 0 {
 		v.fail("cluster.pool_size", "cluster.pool_size is %d, but cluster.accounts asks for connections of their own; expected a pool size of 1 or more, or no accounts", c.PoolSize)
 	}
@@ -239,9 +237,7 @@ func (v *validation) cluster() {
 	if seen[mesh.Replication] {
 		v.fail("cluster.accounts", "cluster.accounts names %q, which servers use themselves; expected other accounts", mesh.Replication)
 	}
-	if !slices.Contains(writeTimeouts, c.WriteTimeout) && c.WriteTimeout != "" {
-		v.fail("cluster.write_timeout", "cluster.write_timeout is %q; expected one of %s", c.WriteTimeout, strings.Join(writeTimeouts, ", "))
-	}
+	v.writeTimeout("cluster.write_timeout", c.WriteTimeout)
 	v.compression("cluster.compression", &c.Compression)
 	v.routePermissions(c.Permissions)
 	if c.TLS != nil && !c.TLS.Shows() {

@@ -88,6 +88,21 @@ func options() []option {
 	return slices.Concat(all, clusterOptions(), gatewayOptions(), leafOptions(), mqttOptions(), websocketOptions(), streamOptions())
 }
 
+// options are the keys of a block that are bound to a field. block finds the block in the options.
+func (s *schema) options(prefix string, reloads func(*key) bool, block func(*Options) any) []option {
+	var all []option
+	for _, k := range s.keys {
+		if k.bind != nil {
+			all = append(all, option{prefix + k.name, reloads(k), k.secret, func(o *Options) any {
+				return reflect.ValueOf(k.bind(block(o))).Elem().Interface()
+			}})
+		}
+	}
+	return all
+}
+
+func neverReloads(*key) bool { return false }
+
 // clusterOptions are the keys of the cluster block. A server without a port
 // for routes is in no cluster, whatever else the block says.
 func clusterOptions() []option {
@@ -97,14 +112,7 @@ func clusterOptions() []option {
 		}
 		return &o.Cluster
 	}
-	var all []option
-	for _, k := range clusterKeys.keys {
-		if k.bind != nil {
-			all = append(all, option{"cluster." + k.name, !k.restart, k.secret, func(o *Options) any {
-				return reflect.ValueOf(k.bind(cluster(o))).Elem().Interface()
-			}})
-		}
-	}
+	all := clusterKeys.options("cluster.", func(k *key) bool { return !k.restart }, func(o *Options) any { return cluster(o) })
 	return append(all,
 		option{"cluster.routes", true, false, func(o *Options) any { return sortedRoutes(cluster(o).Routes) }},
 		option{"cluster.authorization", true, true, func(o *Options) any {
@@ -120,14 +128,7 @@ func clusterOptions() []option {
 // gatewayOptions are the keys of the gateway block. Of them only TLS may change, which may neither
 // come nor go.
 func gatewayOptions() []option {
-	var all []option
-	for _, k := range gatewayKeys.keys {
-		if k.bind != nil {
-			all = append(all, option{"gateway." + k.name, false, k.secret, func(o *Options) any {
-				return reflect.ValueOf(k.bind(&o.Gateway)).Elem().Interface()
-			}})
-		}
-	}
+	all := gatewayKeys.options("gateway.", neverReloads, func(o *Options) any { return &o.Gateway })
 	remotes := func(o *Options, tls bool) any {
 		list := o.Gateway.clone().Remotes
 		for _, r := range list {
@@ -160,14 +161,7 @@ func websocketOptions() []option {
 		}
 		return &o.WebSocket
 	}
-	var all []option
-	for _, k := range websocketKeys.keys {
-		if k.bind != nil {
-			all = append(all, option{"websocket." + k.name, false, k.secret, func(o *Options) any {
-				return reflect.ValueOf(k.bind(block(o))).Elem().Interface()
-			}})
-		}
-	}
+	all := websocketKeys.options("websocket.", neverReloads, func(o *Options) any { return block(o) })
 	return append(all,
 		option{"websocket.handshake_timeout", false, false, func(o *Options) any { return block(o).HandshakeTimeout }},
 		option{"websocket.headers", false, true, func(o *Options) any { return block(o).Headers }},

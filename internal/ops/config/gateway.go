@@ -5,7 +5,6 @@ import (
 	"net/url"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"dunlin/internal/base/tlsconf"
@@ -138,12 +137,8 @@ func (v *validation) gateway() {
 		v.fail("gateway.name", "gateway.name: %s", msg)
 	}
 	v.port("gateway.port", g.Port)
-	if _, _, err := AdvertiseAddress(g.Advertise, 0); err != nil {
-		v.fail("gateway.advertise", "gateway.advertise is %q; expected \"host\" or \"host:port\"", g.Advertise)
-	}
-	if !slices.Contains(writeTimeouts, g.WriteTimeout) && g.WriteTimeout != "" {
-		v.fail("gateway.write_timeout", "gateway.write_timeout is %q; expected one of %s", g.WriteTimeout, strings.Join(writeTimeouts, ", "))
-	}
+	v.advertise("gateway.advertise", g.Advertise)
+	v.writeTimeout("gateway.write_timeout", g.WriteTimeout)
 	v.compression("gateway.compression", &g.Compression)
 	if g.TLS != nil && !g.TLS.Shows() {
 		v.fail("gateway.tls", "gateway.tls has no certificate; expected cert_file and key_file: servers show each other theirs")

@@ -1,8 +1,6 @@
 package config
 
 import (
-	"reflect"
-
 	"dunlin/internal/proto/conflang"
 )
 
@@ -45,14 +43,7 @@ var mqttKeys = schema{title: "mqtt", keys: []*key{
 
 // mqttOptions are the keys of the mqtt block. Of them only TLS may change, which may neither come nor go.
 func mqttOptions() []option {
-	var all []option
-	for _, k := range mqttKeys.keys {
-		if k.bind != nil {
-			all = append(all, option{"mqtt." + k.name, k.reload, k.secret, func(o *Options) any {
-				return reflect.ValueOf(k.bind(&o.MQTT)).Elem().Interface()
-			}})
-		}
-	}
+	all := mqttKeys.options("mqtt.", func(k *key) bool { return k.reload }, func(o *Options) any { return &o.MQTT })
 	return append(all,
 		option{"mqtt.authorization", false, true, func(o *Options) any {
 			m := &o.MQTT

@@ -3,7 +3,6 @@ package config
 import (
 	"net/url"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/nats-io/nkeys"
@@ -162,12 +161,8 @@ func (v *validation) leafNodes() {
 		return
 	}
 	v.port("leafnodes.port", l.Port)
-	if _, _, err := AdvertiseAddress(l.Advertise, 0); err != nil {
-		v.fail("leafnodes.advertise", "leafnodes.advertise is %q; expected \"host\" or \"host:port\"", l.Advertise)
-	}
-	if !slices.Contains(writeTimeouts, l.WriteTimeout) && l.WriteTimeout != "" {
-		v.fail("leafnodes.write_timeout", "leafnodes.write_timeout is %q; expected one of %s", l.WriteTimeout, strings.Join(writeTimeouts, ", "))
-	}
+	v.advertise("leafnodes.advertise", l.Advertise)
+	v.writeTimeout("leafnodes.write_timeout", l.WriteTimeout)
 	v.compression("leafnodes.compression", &l.Compression)
 	if l.TLS != nil && !l.TLS.Shows() {
 		v.fail("leafnodes.tls", "leafnodes.tls has no certificate; expected cert_file and key_file")

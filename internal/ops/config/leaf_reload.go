@@ -9,14 +9,7 @@ import (
 
 // leafOptions are the keys of the leafnodes block. Hubs may come and go; whether there may be any may not change.
 func leafOptions() []option {
-	var all []option
-	for _, k := range leafKeys.keys {
-		if k.bind != nil {
-			all = append(all, option{"leafnodes." + k.name, false, k.secret, func(o *Options) any {
-				return reflect.ValueOf(k.bind(&o.LeafNodes)).Elem().Interface()
-			}})
-		}
-	}
+	all := leafKeys.options("leafnodes.", neverReloads, func(o *Options) any { return &o.LeafNodes })
 	return append(all,
 		option{"leafnodes", false, true, func(o *Options) any { return o.LeafNodes.Enabled() }},
 		option{"leafnodes.authorization", true, true, func(o *Options) any { return [2]any{o.LeafNodes.Auth, o.LeafNodes.AuthTimeout} }},

@@ -141,15 +141,11 @@ func (v *validation) ports() {
 	if o.TLS != nil && o.TLS.CheckKnownURLs {
 		v.fail("tls", "verify_cert_and_check_known_urls is for routes and gateways only; expected verify or verify_and_map for clients")
 	}
-	if _, _, err := AdvertiseAddress(o.ClientAdvertise, 0); err != nil {
-		v.fail("client_advertise", "client_advertise is %q; expected \"host\" or \"host:port\"", o.ClientAdvertise)
-	}
+	v.advertise("client_advertise", o.ClientAdvertise)
 	if strings.ContainsAny(o.ServerName, " \t\r\n") {
 		v.fail("server_name", "server_name is %q; expected one word", o.ServerName)
 	}
-	if !slices.Contains(writeTimeouts, o.WriteTimeout) && o.WriteTimeout != "" {
-		v.fail("write_timeout", "write_timeout is %q; expected one of %s", o.WriteTimeout, strings.Join(writeTimeouts, ", "))
-	}
+	v.writeTimeout("write_timeout", o.WriteTimeout)
 }
 
 // atLeastZero is for what has no meaning below; 0 is the default.
@@ -273,5 +269,17 @@ func (v *validation) lameDuck() {
 	o := v.o
 	if o.LameDuckGracePeriod >= o.LameDuckDuration {
 		v.fail(v.later("lame_duck_grace_period", "lame_duck_duration"), "lame_duck_grace_period (%s) is not shorter than lame_duck_duration (%s); expected less", o.LameDuckGracePeriod, o.LameDuckDuration)
+	}
+}
+
+func (v *validation) advertise(path, addr string) {
+	if _, _, err := AdvertiseAddress(addr, 0); err != nil {
+		v.fail(path, "%s is %q; expected \"host\" or \"host:port\"", path, addr)
+	}
+}
+
+func (v *validation) writeTimeout(path, policy string) {
+	if policy != "" && !slices.Contains(writeTimeouts, policy) {
+		v.fail(path, "%s is %q; expected one of %s", path, policy, strings.Join(writeTimeouts, ", "))
 	}
 }

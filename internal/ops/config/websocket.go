@@ -85,9 +85,7 @@ func (v *validation) websocket() {
 		return
 	}
 	v.port("websocket.port", w.Port)
-	if _, _, err := AdvertiseAddress(w.Advertise, 0); err != nil {
-		v.fail("websocket.advertise", "websocket.advertise is %q; expected \"host\" or \"host:port\"", w.Advertise)
-	}
+	v.advertise("websocket.advertise", w.Advertise)
 	switch {
 	case w.TLS == nil && !w.NoTLS:
 		v.fail("websocket", "websocket has no TLS; expected a tls block, or no_tls: true")
