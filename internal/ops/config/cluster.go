@@ -158,13 +158,10 @@ func (c *Cluster) setDefaults(o *Options) {
 	fill(&c.MaxPingsOut, o.MaxPingsOut)
 	fill(&c.WriteDeadline, o.WriteDeadline)
 	fill(&c.WriteTimeout, "default")
-	auth := DefaultAuthTimeout
+	fillTimeouts(&c.AuthTimeout, c.TLS)
 	if c.TLS != nil {
-		fill(&c.TLS.Timeout, DefaultTLSTimeout)
-		auth = c.TLS.Timeout + time.Second
 		c.TLS.Verify = true
 	}
-	fill(&c.AuthTimeout, auth)
 	c.Compression.setDefaults()
 	withPort(c.Routes, DefaultClusterPort)
 }

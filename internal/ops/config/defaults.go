@@ -277,3 +277,12 @@ func cloneMappings(rules []mapping.Rule) []mapping.Rule {
 	}
 	return rules
 }
+
+// fillTimeouts fills in the time limits of a listener for the TLS handshake and for the login, which includes it.
+func fillTimeouts(auth *time.Duration, t *tlsconf.Options) {
+	if t != nil {
+		fill(&t.Timeout, DefaultTLSTimeout)
+		fill(auth, t.Timeout+time.Second)
+	}
+	fill(auth, DefaultAuthTimeout)
+}

@@ -56,13 +56,10 @@ func (g *Gateway) setDefaults(o *Options) {
 	fill(&g.Host, DefaultHost)
 	fill(&g.WriteDeadline, o.WriteDeadline)
 	fill(&g.WriteTimeout, "default")
-	auth := DefaultAuthTimeout
+	fillTimeouts(&g.AuthTimeout, g.TLS)
 	if g.TLS != nil {
-		fill(&g.TLS.Timeout, DefaultTLSTimeout)
-		auth = g.TLS.Timeout + time.Second
 		g.TLS.Verify = true
 	}
-	fill(&g.AuthTimeout, auth)
 	g.Compression.setDefaults()
 	for _, r := range g.Remotes {
 		if r == nil {

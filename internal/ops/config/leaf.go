@@ -98,12 +98,7 @@ func (l *LeafNodes) setDefaults(o *Options) {
 	fill(&l.WriteDeadline, o.WriteDeadline)
 	fill(&l.WriteTimeout, "default")
 	l.Compression.setLeafDefaults()
-	auth := DefaultAuthTimeout
-	if l.TLS != nil {
-		fill(&l.TLS.Timeout, DefaultTLSTimeout)
-		auth = l.TLS.Timeout + time.Second
-	}
-	fill(&l.AuthTimeout, auth)
+	fillTimeouts(&l.AuthTimeout, l.TLS)
 	for _, r := range l.Remotes {
 		if r == nil {
 			continue

@@ -32,12 +32,7 @@ func (m *MQTT) setDefaults() {
 		return
 	}
 	fill(&m.Host, DefaultHost)
-	auth := DefaultAuthTimeout
-	if m.TLS != nil {
-		fill(&m.TLS.Timeout, DefaultTLSTimeout)
-		auth = m.TLS.Timeout + time.Second
-	}
-	fill(&m.AuthTimeout, auth)
+	fillTimeouts(&m.AuthTimeout, m.TLS)
 }
 
 func (m MQTT) clone() MQTT {
