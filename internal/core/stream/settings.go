@@ -1,6 +1,7 @@
 package stream
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -100,19 +101,12 @@ func (m *Machine) configure(s settings) (Result, error) {
 func (m *Machine) derive() (err error) {
 	m.transform, m.republish = nil, nil
 	if t := m.config.SubjectTransform; t != nil && (t.Destination != "" || m.rules == 0) {
-		m.transform, err = mapping.NewTransform(orAll(t.Source), t.Destination)
+		m.transform, err = mapping.NewTransform(cmp.Or(t.Source, ">"), t.Destination)
 	}
 	if t := m.config.Republish; t != nil && (t.Destination != "" || m.rules == 0) && err == nil {
-		m.republish, err = mapping.NewTransform(orAll(t.Source), t.Destination)
+		m.republish, err = mapping.NewTransform(cmp.Or(t.Source, ">"), t.Destination)
 	}
 	return err
-}
-
-func orAll(source string) string {
-	if source == "" {
-		return ">"
-	}
-	return source
 }
 
 // trim removes the oldest messages until the stream is within its limits. A stream that discards new messages keeps the

@@ -170,7 +170,7 @@ func (cs *Consumers) change(c *Consumer, now int64, body []byte) error {
 	}
 	c.State.Join(c.Saved.Config, cs.replica.Store)
 	if until := c.State.PausedUntil; until != paused {
-		c.Saved.Config = c.Saved.Config.PausedUntil(moment(until))
+		c.Saved.Config = c.Saved.Config.PausedUntil(jsapi.TimeOf(until))
 		if c.Led != nil {
 			c.Led.Paused(until)
 		}
@@ -377,12 +377,4 @@ func (cs *Consumers) releaseAll(filters []string) error {
 			return err
 		}
 	}
-}
-
-// moment converts a time to the form of configurations; 0 is none.
-func moment(at int64) time.Time {
-	if at == 0 {
-		return time.Time{}
-	}
-	return time.Unix(0, at).UTC()
 }

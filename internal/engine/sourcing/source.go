@@ -1,6 +1,7 @@
 package sourcing
 
 import (
+	"cmp"
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
@@ -101,7 +102,7 @@ func New(to *Target, config *jsapi.StreamSource, mirror bool) (*Source, error) {
 		s.key = config.Key()
 	}
 	for _, t := range config.SubjectTransforms {
-		as := transform{from: orAll(t.Source)}
+		as := transform{from: cmp.Or(t.Source, ">")}
 		if t.Destination != "" {
 			var err error
 			if as.to, err = mapping.NewTransform(as.from, t.Destination); err != nil {
@@ -111,13 +112,6 @@ func New(to *Target, config *jsapi.StreamSource, mirror bool) (*Source, error) {
 		s.subjects = append(s.subjects, as)
 	}
 	return s, nil
-}
-
-func orAll(subj string) string {
-	if subj == "" {
-		return ">"
-	}
-	return subj
 }
 
 // Copies reports whether s corresponds to a configuration.

@@ -24,17 +24,7 @@ func (p *params) fail(format string, args ...any) {
 	}
 }
 
-func (p *params) flag(name string) bool {
-	s := p.text(name)
-	if s == "" || p.err != nil {
-		return false
-	}
-	v, err := strconv.ParseBool(s)
-	if err != nil {
-		p.fail("Error decoding boolean for '%s': %v", name, err)
-	}
-	return v
-}
+func (p *params) flag(name string) bool { return decodeParam(p, name, "boolean", strconv.ParseBool) }
 
 // flagOrDetail reads a boolean that may also be "detail".
 func (p *params) flagOrDetail(name string) (on, detail bool) {
@@ -44,26 +34,21 @@ func (p *params) flagOrDetail(name string) (on, detail bool) {
 	return p.flag(name), false
 }
 
-func (p *params) number(name string) int {
-	s := p.text(name)
-	if s == "" || p.err != nil {
-		return 0
-	}
-	v, err := strconv.Atoi(s)
-	if err != nil {
-		p.fail("Error decoding int for '%s': %v", name, err)
-	}
-	return v
-}
+func (p *params) number(name string) int { return decodeParam(p, name, "int", strconv.Atoi) }
 
 func (p *params) id(name string) uint64 {
+	return decodeParam(p, name, "uint64", func(s string) (uint64, error) { return strconv.ParseUint(s, 10, 64) })
+}
+
+// decodeParam returns the zero value if the parameter is missing, or if an earlier one was wrong.
+func decodeParam[T any](p *params, name, kind string, parse func(string) (T, error)) (v T) {
 	s := p.text(name)
 	if s == "" || p.err != nil {
-		return 0
+		return v
 	}
-	v, err := strconv.ParseUint(s, 10, 64)
+	v, err := parse(s)
 	if err != nil {
-		p.fail("Error decoding uint64 for '%s': %v", name, err)
+		p.fail("Error decoding %s for '%s': %v", kind, name, err)
 	}
 	return v
 }
