@@ -1,6 +1,7 @@
 package servertest
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -36,9 +37,7 @@ func RunCluster(t testing.TB, opts *server.Options) []*server.Server {
 		o.JetStream, o.StoreDir = true, filepath.Join(dir, o.ServerName)
 		o.HTTPHost, o.HTTPPort, o.HTTPBasePath = "127.0.0.1", -1, ""
 		o.Cluster.Host, o.Cluster.Port = "127.0.0.1", -1
-		if o.Cluster.Name == "" {
-			o.Cluster.Name = "test"
-		}
+		o.Cluster.Name = cmp.Or(o.Cluster.Name, "test")
 		for _, s := range servers {
 			o.Cluster.Routes = append(o.Cluster.Routes, &url.URL{Scheme: "nats", Host: s.ClusterAddr().String()})
 		}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -112,9 +113,7 @@ func parseBenchFlags(args []string) (*bench.Command, error) {
 	if compare.TLS = login.TLS; compare.URLs != "" {
 		b.Servers = append(b.Servers, compare)
 	}
-	if b.Rounds == 0 {
-		b.Rounds = 2*len(b.Servers) - 1
-	}
+	b.Rounds = cmp.Or(b.Rounds, 2*len(b.Servers)-1)
 	if b.Load.Messages == 0 && b.Load.Duration == 0 {
 		b.Load.Duration = 3 * time.Second
 	}

@@ -59,10 +59,7 @@ func (h *history) judge(most time.Duration) (why string) {
 	revisions := map[int]uint64{}
 	for _, op := range h.calls {
 		c, o := op.Input.(call), op.Output.(outcome)
-		v := c.write
-		if v == 0 {
-			v = o.value
-		}
+		v := cmp.Or(c.write, o.value)
 		if o.stale || o.unknown || v == 0 {
 			continue
 		}

@@ -1,18 +1,18 @@
 package scenario
 
-import "dunlin/bench/internal/load"
+import (
+	"cmp"
+
+	"dunlin/bench/internal/load"
+)
 
 // clusterStreams returns rows for streams with a replica on each of three nodes. Dunlin always syncs a message on a
 // majority before acknowledging it, nats-server only in the rows that say so.
 func clusterStreams() []Row {
 	row := func(name, title string, checks []Check, l load.Spec) Row {
-		if l.Kind == "" {
-			l.Kind = load.Store
-		}
+		l.Kind = cmp.Or(l.Kind, load.Store)
 		l.Replicas = clusterNodes
-		if l.Payload == 0 {
-			l.Payload = 128
-		}
+		l.Payload = cmp.Or(l.Payload, 128)
 		return Row{Name: name, Title: title, Unit: "message", Load: l, Checks: checks, Nodes: clusterNodes}
 	}
 	synced := func(r Row) Row {

@@ -1,6 +1,10 @@
 package scenario
 
-import "dunlin/bench/internal/load"
+import (
+	"cmp"
+
+	"dunlin/bench/internal/load"
+)
 
 // streams returns rows that compare what JetStream clients wait for. Dunlin acknowledges a message when it is on disk.
 // By default, nats-server acknowledges it earlier and syncs every two minutes.
@@ -42,12 +46,8 @@ func both(throughput, cpu float64) []Check {
 
 func storing() []Row {
 	row := func(name, title string, checks []Check, l load.Spec) Row {
-		if l.Kind == "" {
-			l.Kind = load.Store
-		}
-		if l.Payload == 0 {
-			l.Payload = 128
-		}
+		l.Kind = cmp.Or(l.Kind, load.Store)
+		l.Payload = cmp.Or(l.Payload, 128)
 		return Row{Name: name, Title: title, Unit: "message", Load: l, Checks: checks}
 	}
 	one, ten := load.Spec{Pubs: 1, InFlight: 1000}, load.Spec{Pubs: 10, InFlight: 500}
@@ -94,9 +94,7 @@ func storing() []Row {
 func reading() []Row {
 	row := func(name, title string, checks []Check, l load.Spec) Row {
 		l.Kind, l.Pubs, l.InFlight, l.Payload, l.Readers = load.Read, 1, 1000, 128, 1
-		if l.Count == 0 {
-			l.Count = 200_000
-		}
+		l.Count = cmp.Or(l.Count, 200_000)
 		return Row{Name: name, Title: title, Unit: "message", Load: l, Checks: checks}
 	}
 	ordered := load.Spec{Consumer: load.Ordered, Batch: 500}

@@ -3,6 +3,7 @@ package disk
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 )
 
@@ -17,12 +18,7 @@ type tolerant struct {
 }
 
 func unsupported(err error) bool {
-	for _, e := range unsupportedErrors {
-		if errors.Is(err, e) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(unsupportedErrors, func(e error) bool { return errors.Is(err, e) })
 }
 
 func (t *tolerant) withoutSync(dir string, err error) error {

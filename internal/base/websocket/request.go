@@ -3,6 +3,7 @@ package websocket
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"crypto/sha1"
 	"encoding/base64"
 	"errors"
@@ -161,10 +162,7 @@ func offers(h http.Header) bool {
 // wrongOrigin returns what is wrong with the origin of a page, "" if it is allowed. Clients other than browsers have
 // none.
 func (r *Rules) wrongOrigin(h *http.Request) string {
-	text := h.Header.Get("Origin")
-	if text == "" {
-		text = h.Header.Get("Sec-WebSocket-Origin")
-	}
+	text := cmp.Or(h.Header.Get("Origin"), h.Header.Get("Sec-WebSocket-Origin"))
 	if text == "" || !r.SameOrigin && len(r.Origins) == 0 {
 		return ""
 	}

@@ -3,6 +3,7 @@ package supercluster
 import (
 	"fmt"
 	"log/slog"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"time"
@@ -331,11 +332,7 @@ func (m *Machine) Sibling(now time.Time, id, url string) []Effect {
 
 // URLs are the addresses at which other clusters reach this one, this server's first.
 func (m *Machine) URLs() []string {
-	list := make([]string, 0, len(m.siblings)+1)
-	for _, url := range m.siblings {
-		list = append(list, url)
-	}
-	slices.Sort(list)
+	list := slices.Sorted(maps.Values(m.siblings))
 	return slices.Compact(slices.Insert(list, 0, m.url))
 }
 

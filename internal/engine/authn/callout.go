@@ -1,6 +1,7 @@
 package authn
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -67,10 +68,7 @@ var errAsk = errors.New("the service decides")
 
 // asks reports whether the service decides about a user in the configuration.
 func (c *Callout) asks(u *User) bool {
-	account := u.Account
-	if account == "" {
-		account = DefaultAccount
-	}
+	account := cmp.Or(u.Account, DefaultAccount)
 	return c != nil && !c.Fallback && !slices.Contains(c.Users, u.Name+u.Nkey) && // one of them is empty
 		(len(c.Accounts) == 0 || account == DefaultAccount || slices.Contains(c.Accounts, account))
 }

@@ -1,6 +1,7 @@
 package authn
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -107,9 +108,7 @@ var claimHolder = regexp.MustCompile(`{{\s*claim\(([^{}()]+)\)\s*}}`)
 
 // fillText fills in a text whose placeholders must have exactly one value each.
 func fillText(text, usual string, found map[string]any) (string, error) {
-	if text == "" {
-		text = usual
-	}
+	text = cmp.Or(text, usual)
 	var err error
 	out := claimHolder.ReplaceAllStringFunc(text, func(holder string) string {
 		values := claimValues(found, claimHolder.FindStringSubmatch(holder)[1])

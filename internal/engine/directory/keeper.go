@@ -2,6 +2,7 @@ package directory
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -48,9 +49,7 @@ func (d *Directory) Push(id, text string) (o Outcome, twin bool) {
 	if err != nil {
 		return Outcome{accountIn(text), verb + " resulted in error", err}, false
 	}
-	if id == "" {
-		id = a.Subject
-	}
+	id = cmp.Or(id, a.Subject)
 	if a.Subject != id {
 		return Outcome{id, verb + " resulted in error", errors.New("subject does not match jwt content")}, false
 	}

@@ -6,6 +6,7 @@ import (
 	"crypto/x509"
 	"encoding/hex"
 	"iter"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -174,9 +175,7 @@ func featureFlags(set map[string]bool) sysapi.Flags {
 	f := sysapi.Flags{
 		"js_ack_fc_v2": false, "js_api_reply_v2": false, "js_raft_delete_range": true, "js_snapshot_sources": false,
 	}
-	for name, on := range set {
-		f[name] = on
-	}
+	maps.Copy(f, set)
 	return f
 }
 

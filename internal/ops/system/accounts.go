@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"net/url"
 	"strings"
 	"time"
@@ -40,9 +41,7 @@ func (s *System) serveAccounts() {
 	of := func(name string, more url.Values) func(*request) url.Values {
 		return func(r *request) url.Values {
 			q := url.Values{"acc": {accountOf(r.Subject)}}
-			for k, v := range more {
-				q[k] = v
-			}
+			maps.Copy(q, more)
 			return q
 		}
 	}

@@ -200,11 +200,7 @@ func (s *System) silent(answers []Answer) (names []string) {
 	defer s.peers.mu.Unlock()
 	for id, p := range s.peers.byID {
 		if !slices.ContainsFunc(answers, func(a Answer) bool { return a.Server.ID == id }) {
-			name := p.name
-			if name == "" {
-				name = id
-			}
-			names = append(names, name)
+			names = append(names, cmp.Or(p.name, id))
 		}
 	}
 	slices.Sort(names)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"maps"
 	"net/http"
 	"net/url"
 	"slices"
@@ -180,9 +181,7 @@ func (s *System) endpoint(path string, more func(r *request) url.Values) work {
 	return func(r *request) (any, error) {
 		q := r.options.query(path)
 		if more != nil {
-			for name, value := range more(r) {
-				q[name] = value
-			}
+			maps.Copy(q, more(r))
 		}
 		data, err := s.Monitor.Ask(r.ctx, path, q)
 		if err != nil {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"log/slog"
+	"maps"
 	"net"
 	"slices"
 	"sync"
@@ -101,10 +102,7 @@ func (g *Gateways) Stop() {
 	g.logClose(g.shell.StopListening())
 	g.mu.Lock()
 	g.closed = true
-	list := make([]*Conn, 0, len(g.all))
-	for c := range g.all {
-		list = append(list, c)
-	}
+	list := slices.Collect(maps.Keys(g.all))
 	g.mu.Unlock()
 	for _, c := range list {
 		c.End(sysapi.ServerShutdown, "")

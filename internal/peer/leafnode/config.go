@@ -3,6 +3,7 @@ package leafnode
 import (
 	"crypto/tls"
 	"net/url"
+	"slices"
 	"time"
 
 	"dunlin/internal/engine/authn"
@@ -69,13 +70,6 @@ type Remote struct {
 
 // same reports whether a connection that was made for r may be kept for other.
 func (r *Remote) same(other *Remote) bool {
-	if len(r.URLs) != len(other.URLs) || r.Account != other.Account || r.Credentials != other.Credentials || r.Seed != other.Seed {
-		return false
-	}
-	for i, u := range r.URLs {
-		if u.String() != other.URLs[i].String() {
-			return false
-		}
-	}
-	return true
+	return r.Account == other.Account && r.Credentials == other.Credentials && r.Seed == other.Seed &&
+		slices.EqualFunc(r.URLs, other.URLs, func(a, b *url.URL) bool { return a.String() == b.String() })
 }

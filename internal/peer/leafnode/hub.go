@@ -76,10 +76,7 @@ func (c *Conn) secureFirst() error {
 	if c.cfg.TLS == nil || !c.cfg.TLSFirst || c.web {
 		return nil
 	}
-	wait := c.cfg.TLSFallback
-	if wait == 0 {
-		wait = c.cfg.TLSTimeout
-	}
+	wait := cmp.Or(c.cfg.TLSFallback, c.cfg.TLSTimeout)
 	var first [1]byte
 	n, err := c.First(first[:], wait)
 	if late, ok := errors.AsType[net.Error](err); ok && late.Timeout() && c.cfg.TLSFallback > 0 {

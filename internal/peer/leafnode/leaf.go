@@ -1,6 +1,7 @@
 package leafnode
 
 import (
+	"cmp"
 	"encoding/base64"
 	"errors"
 	"fmt"
@@ -200,11 +201,8 @@ func (c *Conn) heard(arg []byte) {
 		return
 	}
 	p := &peer{
-		id: info.ServerID, name: info.ServerName, cluster: info.Cluster, account: info.RemoteAccount, headers: info.Headers && c.cfg.Info.Headers, traces: info.Traces(),
+		id: info.ServerID, name: info.ServerName, cluster: cmp.Or(info.Cluster, info.ServerID), account: info.RemoteAccount, headers: info.Headers && c.cfg.Info.Headers, traces: info.Traces(),
 		streams: c.info.JetStream || c.info.Cluster != "", domain: c.info.Domain, version: info.Version, payloadMax: int(info.MaxPayload),
-	}
-	if p.cluster == "" {
-		p.cluster = p.id
 	}
 	if other := c.nodes.circle(c, p); other != nil {
 		c.circular(p, other)

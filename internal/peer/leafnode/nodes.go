@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"log/slog"
+	"maps"
 	"net"
 	"slices"
 	"sync"
@@ -152,10 +153,7 @@ func (n *Nodes) Stop() {
 	for _, d := range n.dialers {
 		d.cancel()
 	}
-	list := make([]*Conn, 0, len(n.all))
-	for c := range n.all {
-		list = append(list, c)
-	}
+	list := slices.Collect(maps.Keys(n.all))
 	n.mu.Unlock()
 	for _, c := range list {
 		c.End(sysapi.ServerShutdown, "")
@@ -233,9 +231,7 @@ func (n *Nodes) circle(c *Conn, p *peer) *Conn {
 func (n *Nodes) change(acc *account.Account, fn func([]*Conn) []*Conn) []*Conn {
 	old := *n.up.Load()
 	next := make(map[*account.Account][]*Conn, len(old)+1)
-	for a, list := range old {
-		next[a] = list
-	}
+	maps.Copy(next, old)
 	list := fn(slices.Clone(old[acc]))
 	if next[acc] = list; len(list) == 0 {
 		delete(next, acc)
