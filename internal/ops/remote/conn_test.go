@@ -14,6 +14,7 @@ import (
 	"dunlin/internal/base/tlsconf"
 	"dunlin/internal/ops/remote"
 	"dunlin/internal/testkit"
+	"dunlin/internal/testkit/topo"
 	"dunlin/server"
 )
 
@@ -42,6 +43,7 @@ func TestLogins(t *testing.T) {
 	testkit.NothingLeft(t)
 	password := testkit.Start(t, &server.Options{Auth: server.Auth{Users: []*server.User{{Name: "u", Password: "p,@/"}}}}).Address()
 	token := testkit.Start(t, &server.Options{Auth: server.Auth{Token: "secret"}}).Address()
+	cluster := topo.StartCluster(t, 2, func(_ int, o *server.Options) { o.Auth.Token = "secret" })[0].Address()
 
 	operator, o := testkit.NewOperator(t, nil), new(server.Options)
 	account := operator.Account("A")
@@ -66,6 +68,7 @@ func TestLogins(t *testing.T) {
 		{remote.Login{URLs: "nats://u:p%2C%40%2F@" + password}, ""},
 		{remote.Login{URLs: "u:wrong@" + password}, password + ": the server refuses the login: nats: Authorization Violation"},
 		{remote.Login{URLs: "secret@" + token}, ""},
+		{remote.Login{URLs: "wrong@" + cluster}, "the server refuses the login"},
 		{remote.Login{URLs: password + ", secret@" + token}, ""},
 		{remote.Login{URLs: password + "," + token}, "Violation\n" + token + ": the server refuses"},
 		{remote.Login{URLs: signed, Credentials: account.User("u", nil).File()}, ""},

@@ -132,6 +132,8 @@ func (s *socket) logIn(user *url.Userinfo) (*nats.Conn, error) {
 	o := nats.Options{
 		Servers: []string{(&url.URL{Scheme: "nats", User: user, Host: s.owner.Host}).String()},
 		Name:    s.login.Name, CustomDialer: s, SkipHostLookup: true, Timeout: dialTimeout,
+		// After a refusal, the client would try the other servers of the cluster on this closed socket.
+		IgnoreDiscoveredServers: true,
 		// Read limits the silence instead: on a slow network, a PONG may wait behind megabytes of messages.
 		PingInterval: silenceMax / 2, MaxPingsOut: math.MaxInt,
 		// Without this, a request that the user is not permitted to send would only time out.
