@@ -190,3 +190,14 @@ func TestServersAreNotOverbooked(t *testing.T) {
 		}
 	})
 }
+
+// TestStreamThatFitsExactly: a full stream that has reserved all of its account's storage makes room for new messages.
+func TestStreamThatFitsExactly(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := limitedCluster(t, func(l *jsapi.AccountLimits) { l.MaxStorage = 9000 })
+		c.Create(sized("S", 3000, 3))
+		for seq := 1; seq <= 6; seq++ {
+			c.Expect("S", strings.Repeat("x", 900), fmt.Sprintf(`"seq":%d}`, seq))
+		}
+	})
+}

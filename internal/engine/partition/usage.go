@@ -11,13 +11,15 @@ func (p *Partition) updateUsage() {
 }
 
 // allowance is how many bytes the stream may hold, unless the account's other streams shrink. near is false while the
-// stream is far from that limit.
+// stream is far from that limit, or if it stays within it by discarding old messages.
 func (p *Partition) allowance() (limit uint64, near bool) {
-	left, limited := p.Tenant.Quota.Left(p.Assignment().Config)
+	config := p.Assignment().Config
+	left, limited := p.Tenant.Quota.Left(config)
 	if !limited || left > 2*p.env.BufferedBytes { // more than the pending messages can use
 		return 0, false
 	}
-	return uint64(max(0, left+int64(p.Usage.Bytes.Load()))), true
+	bytes := max(0, left+int64(p.Usage.Bytes.Load()))
+	return uint64(bytes), config.Discard != jsapi.DiscardOld || config.MaxBytes <= 0 || config.MaxBytes > bytes
 }
 
 // TotalUsage is what the account uses, and what it may use.
