@@ -202,7 +202,9 @@ func (c clustered) Create(_ *partition.Tenant, a *meta.Assignment, _ *replica.Re
 func (c clustered) Update(p *partition.Partition, old *meta.Assignment, config *jsapi.StreamConfig) (*meta.Assignment, error) {
 	checked, logged := string(jsapi.Encode(old.Config)), p.LoggedRevision()
 	if config.MaxBytes > 0 && (config.MaxBytes > old.Config.MaxBytes || config.Replicas != old.Config.Replicas) {
-		c.g.CatchUp(c.tasks.Context()) // a stream that was just deleted must not count; without a leader, Revise fails
+		if !c.g.CatchUp(c.tasks.Context()) { // a stream that was just deleted must not count
+			return nil, metagroup.ErrNoQuorum
+		}
 	}
 	next, err := c.g.Revise(old, func(old *meta.Assignment) (*meta.Assignment, *jsapi.Error) {
 		if string(jsapi.Encode(old.Config)) != checked { // another client has changed the configuration in the meantime
@@ -213,6 +215,9 @@ func (c clustered) Update(p *partition.Partition, old *meta.Assignment, config *
 		}
 		return c.g.Placer.Relocate(old, config)
 	})
+	if err != nil && err.Error() == meta.ErrServerFull.Error() && config.Replicas == old.Config.Replicas && config.MaxBytes > old.Config.MaxBytes {
+		return nil, jsapi.ErrExceeded(config.Storage) // as on a single server
+	}
 	if err != nil {
 		return nil, err
 	}

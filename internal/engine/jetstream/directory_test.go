@@ -201,3 +201,18 @@ func TestStreamThatFitsExactly(t *testing.T) {
 		}
 	})
 }
+
+// TestReservingWhileAServerIsDown: a majority is enough, and the servers that are up still limit the stream.
+func TestReservingWhileAServerIsDown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := streamtest.NewCluster(t, func(c *streamtest.Cluster) {
+			c.Options = func(o *jetstream.Options) { o.Limits.MaxStorage = 10_000 }
+		})
+		time.Sleep(10 * time.Second)
+		c.Kill(3)
+		time.Sleep(10 * time.Second)
+		c.Create(sized("S", 1000, 3))
+		c.Expect("$JS.API.STREAM.UPDATE.S", sized("S", 10_000, 3), `"max_bytes":10000`)
+		c.Expect("$JS.API.STREAM.UPDATE.S", sized("S", 10_001, 3), noStorage)
+	})
+}

@@ -164,9 +164,10 @@ func (pl *Placer) placeNear(cluster string, config *jsapi.StreamConfig, have []m
 }
 
 // candidates are the servers that may store streams. Members of other groups may not yet. Their load comes from the
-// metadata, because what they announce is always a little behind.
+// metadata, because what they announce is always a little behind. A server that is down announces nothing, and
+// is assumed to be as large as the largest one.
 func (pl *Placer) candidates(kind jsapi.Storage) (list []placement.Server) {
-	loads, up := pl.loads(kind), map[consensus.Node]bool{}
+	loads, up, largest := pl.loads(kind), map[consensus.Node]bool{}, int64(0)
 	add := func(node consensus.Node, cluster string, tags []string, free int64) {
 		l := loads[node]
 		list = append(list, placement.Server{Number: uint64(node), Cluster: cluster, Tags: tags, Up: up[node], Free: free, Streams: l.Streams, Replicated: l.Replicated})
@@ -174,6 +175,7 @@ func (pl *Placer) candidates(kind jsapi.Storage) (list []placement.Server) {
 	for _, p := range pl.g.member.liveServers() {
 		if up[p.Node] = p.Meta == pl.g.ID; up[p.Node] {
 			capacity, free := pl.capacityOf(p, kind)
+			largest = max(largest, capacity)
 			if capacity > 0 {
 				free = max(0, capacity-loads[p.Node].Reserved)
 			}
@@ -182,7 +184,7 @@ func (pl *Placer) candidates(kind jsapi.Storage) (list []placement.Server) {
 	}
 	for _, s := range pl.g.Servers() {
 		if !up[s.Node] {
-			add(s.Node, s.Cluster, s.Tags, 0)
+			add(s.Node, s.Cluster, s.Tags, max(0, largest-loads[s.Node].Reserved))
 		}
 	}
 	return list
