@@ -245,3 +245,31 @@ func checkNothingLeft(w *streamtest.Server) {
 		w.T.Errorf("directories of streams are left: %v %v", left, err)
 	}
 }
+
+// TestRestoreAfterDelete: the meta leader answers, not a server that has yet to learn of the deletion.
+func TestRestoreAfterDelete(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := streamtest.NewCluster(t)
+		time.Sleep(10 * time.Second)
+		for _, name := range []string{"A", "B", "C"} { // one on each server
+			f.Create(`{"name":"` + name + `"}`)
+		}
+		for node, s := range f.All() {
+			for _, name := range []string{"A", "B", "C"} {
+				if s.Engine.MetaGroup().IsLeader() || !s.Engine.Has("A", name) {
+					continue
+				}
+				f.WithholdMetadata(node)
+				f.Expect("$JS.API.STREAM.DELETE."+name, "", `"success":true`)
+				responses := s.Ask("$JS.API.STREAM.RESTORE."+name, `{"config":{"name":"`+name+`"},"state":{}}`)
+				synctest.Wait()
+				if len(responses) > 0 {
+					t.Errorf("the server that still has the stream answers %s", <-responses)
+				}
+				f.Expect("$JS.API.STREAM.RESTORE."+name, `{"config":{"name":"`+name+`"},"state":{}}`, `"deliver_subject":"$JS`)
+				return
+			}
+		}
+		t.Error("the meta leader has all streams")
+	})
+}

@@ -173,7 +173,7 @@ func isStreamCall(to *jsapi.Address) bool {
 
 // metadataCalls are the calls that change or show the list of streams.
 var metadataCalls = []jsapi.Call{
-	jsapi.AccountInfo, jsapi.StreamCreate, jsapi.StreamDelete, jsapi.StreamNames, jsapi.StreamList,
+	jsapi.AccountInfo, jsapi.StreamCreate, jsapi.StreamRestore, jsapi.StreamDelete, jsapi.StreamNames, jsapi.StreamList,
 	jsapi.StreamPeerRemove, jsapi.StreamPeerEvacuate, jsapi.StreamCancelMove, jsapi.AccountStreamMove, jsapi.AccountStreamCancelMove,
 }
 
@@ -181,6 +181,7 @@ var metadataCalls = []jsapi.Call{
 type apiCounts struct {
 	total, errors      atomic.Uint64
 	open               atomic.Int64
+	held               atomic.Int64 // requests of askLeader, which do not count as open while they wait
 	dropped, advisedAt atomic.Int64 // how many were refused since the last advisory, and when that was
 }
 

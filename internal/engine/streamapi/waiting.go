@@ -166,20 +166,26 @@ func (r *request) awaitReplica(p *partition.Partition) {
 // that another one will answer.
 func (r *request) awaitRevision() {
 	s, id := r.svc, journal.ID(r.headerUint(hdrStreamID))
+	r.drop() // every server holds one for each stream that is being created, which must not crowd out clients
+	release := func() { s.counts.held.Add(-1) }
+	if s.counts.held.Add(1) > s.api.Requests {
+		release()
+		return
+	}
 	r.await(func(w *task.Waiter) func() {
 		if p := s.Partition([]byte(r.to.Stream)); p != nil && p.ID == id {
 			w.Watch(&p.Changes)
 			if p.Accepts() && p.HasRevision(r.headerUint(hdrRevision)) {
-				return r.start
+				return func() { release(); s.counts.open.Add(1); r.start() }
 			}
 			if p.Log() != nil && p.Group.LedElsewhere() && p.Assignment().Move == nil && p.Assignment().Revision >= r.headerUint(hdrRevision) {
-				return r.drop
+				return release
 			}
 		} else if a := s.api.member.Lookup(s.Account.Name, r.to.Stream); a != nil && a.ID == id && a.ReplicaOn(s.Env.Net.Self) == nil {
-			return r.drop
+			return release
 		}
 		return nil
-	}, r.drop)
+	}, release)
 }
 
 // waitsForLeader reports whether a call should wait for the next leader if there is none. A call that requests another
