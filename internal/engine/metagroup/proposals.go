@@ -59,7 +59,7 @@ func (g *Group) Propose(ctx context.Context, cmd *meta.Command) error {
 }
 
 // tryPropose sends a command as soon as there is a leader, and again to each new one, until done has the result or it is
-// time to repeat the command. It returns false if there was no leader all that time.
+// time to repeat the command. It returns false if there is no leader to repeat it to.
 func (g *Group) tryPropose(ctx context.Context, cmd *meta.Command, body []byte, done chan error) (sent bool) {
 	ctx, cancel := context.WithTimeout(ctx, proposeRetry)
 	defer cancel()
@@ -71,7 +71,7 @@ func (g *Group) tryPropose(ctx context.Context, cmd *meta.Command, body []byte, 
 		}
 		return len(done) > 0
 	})
-	return sent
+	return sent && g.log.Leader() != 0
 }
 
 // send passes a command to the log, on this server or on the one that leads it. It returns false if there is no leader,
