@@ -153,7 +153,10 @@ var waysToPublish = map[string]func(u *controlUser, to string){
 		u.count++
 		name := fmt.Sprint("R", u.count)
 		u.request("$JS.API.STREAM.CREATE."+name, fmt.Sprintf(`{"name":%q,"storage":"memory","placement":{"tags":["home"]},"republish":{"src":%[1]q,"dest":%q}}`, name, to))
-		u.request(name, "")
+		testkit.Eventually(u.t, "the stream's interest has arrived", func() bool {
+			_, err := u.nc.Request(name, nil, testkit.Patience)
+			return err == nil
+		})
 	},
 }
 

@@ -42,6 +42,7 @@ func (r *request) awaitInfo(a *meta.Assignment, wait time.Duration, then func(*j
 		ctx, cancel := context.WithTimeout(ctx, wait)
 		defer cancel()
 		if info := s.askLeader(ctx, a); info != nil {
+			task.Sleep(ctx, interestLead)
 			then(info)
 		} else {
 			fail(jsapi.ErrClusterNotAvail)
@@ -51,6 +52,10 @@ func (r *request) awaitInfo(a *meta.Assignment, wait time.Duration, then func(*j
 		fail(jsapi.ErrClusterNotAvail)
 	}
 }
+
+// interestLead is the head start of the leader's interest in a stream's subjects over the response that lets a client
+// publish to them. The two may take different connections, and no server reports that it has received the interest.
+const interestLead = 5 * time.Millisecond
 
 // askLeader gets a stream's info from its leader, nil if none answers.
 func (s *Service) askLeader(ctx context.Context, a *meta.Assignment) *jsapi.StreamInfo {

@@ -193,9 +193,9 @@ func TestLeaderBeforeItsRoute(t *testing.T) {
 	})
 }
 
-// TestResponsesNeedNoTimer: on a network and disks that take no time, so do creating and updating a stream. The
-// response waits for the stream's leader, and is woken by it.
-func TestResponsesNeedNoTimer(t *testing.T) {
+// TestResponsesDoNotPoll: on a network and disks that take no time, creating or updating a stream only takes the 5 ms
+// by which the leader's interest precedes the response. The wait for that leader is woken by it.
+func TestResponsesDoNotPoll(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := streamtest.NewCluster(t)
 		time.Sleep(10 * time.Second)
@@ -207,7 +207,7 @@ func TestResponsesNeedNoTimer(t *testing.T) {
 				f.Expect("$JS.API.STREAM.DELETE.A", "", `"success":true`)
 			}
 		}
-		if took := time.Since(began); took >= 10*time.Millisecond {
+		if took := time.Since(began); took < 40*time.Millisecond || took >= 45*time.Millisecond {
 			t.Errorf("the calls took %s", took)
 		}
 	})
