@@ -96,7 +96,11 @@ func Open(saved Saved, disk Disk, budget *Budget, up func(Node) bool, logger *sl
 
 // contain turns a panic of Raft into an error: one broken group must not end the server.
 func contain(err *error) {
-	if r := recover(); r != nil {
+	switch r := recover().(type) {
+	case nil:
+	case error:
+		*err = fmt.Errorf("raft: %w", r)
+	default:
 		*err = fmt.Errorf("raft: %v", r)
 	}
 }

@@ -2,6 +2,7 @@ package consensus
 
 import (
 	"bytes"
+	"errors"
 
 	"go.etcd.io/raft/v3"
 
@@ -69,6 +70,9 @@ func (d *journalDisk) Read(from, to uint64, size int) (list []Entry, err error) 
 		list = append(list, e)
 		return true
 	})
+	if err != nil && errors.Is(d.journal.Refusing(), journal.ErrClosed) {
+		return nil, journal.ErrClosed // and so are its files
+	}
 	if err == nil && len(list) == 0 {
 		err = raft.ErrCompacted
 	}

@@ -99,3 +99,33 @@ func TestErasedEntriesAreGone(t *testing.T) {
 		}
 	})
 }
+
+// TestReadDuringShutdown: Raft panics if it cannot read an entry. If the journal has been closed, the group's error says
+// so, and its owner is not told of a failure.
+func TestReadDuringShutdown(t *testing.T) {
+	tasks, synced := task.NewGroup("test"), make(owner, 10)
+	defer tasks.Close()
+	j, _, err := journal.Open(journal.Options{FS: disk.NewMem(), Dir: "journal", Tasks: tasks})
+	if err != nil {
+		t.Fatal(err)
+	}
+	g, err := j.Join(testGroup, journal.Position{}, synced, false)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := g.Append(journal.Position{Index: 1, Term: 1}, journal.Control, toRaft(journal.Publish, []byte("x"))); err != nil {
+		t.Fatal(err)
+	}
+	<-synced
+	if err := j.Close(); err != nil {
+		t.Fatal(err)
+	}
+	err = func() (err error) {
+		defer contain(&err)
+		_, failed := (&journalDisk{journal: j, id: testGroup}).Read(1, 2, 100)
+		panic(failed)
+	}()
+	if !errors.Is(err, journal.ErrClosed) {
+		t.Error(err)
+	}
+}
