@@ -6,11 +6,14 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"dunlin/internal/base/task"
 	"dunlin/internal/core/meta"
 	"dunlin/internal/engine/consensus"
+	"dunlin/internal/engine/journal"
 	"dunlin/internal/engine/local"
 	"dunlin/internal/engine/partition"
 	"dunlin/internal/engine/peerrpc"
@@ -41,7 +44,7 @@ func (r *request) awaitInfo(a *meta.Assignment, wait time.Duration, then func(*j
 	started := s.Env.Tasks.Go("ask a leader", func(ctx context.Context) {
 		ctx, cancel := context.WithTimeout(ctx, wait)
 		defer cancel()
-		if info := s.askLeader(ctx, a); info != nil {
+		if info := s.infos.get(ctx, a, s.askLeader); info != nil {
 			task.Sleep(ctx, interestLead)
 			then(info)
 		} else {
@@ -82,6 +85,63 @@ func (s *Service) askLeader(ctx context.Context, a *meta.Assignment) *jsapi.Stre
 		case <-time.After(again):
 		}
 	}
+}
+
+// sharedInfos lets calls that wait for the same revision of a stream share their requests to its leader. Many instances
+// of a program create the same stream at once, and a request that each one repeats would keep the servers too busy to
+// answer any.
+type sharedInfos struct {
+	mu   sync.Mutex
+	open map[infoKey]*sharedInfo
+}
+
+type infoKey struct {
+	id       journal.ID
+	revision uint64
+}
+
+type sharedInfo struct {
+	users int           // guarded by sharedInfos.mu
+	asked atomic.Uint64 // how many requests have begun
+	turn  chan struct{} // has one slot, which guards the following fields
+	info  *jsapi.StreamInfo
+	from  uint64 // the number of the request that returned info
+}
+
+// get returns the result of a call of ask that began after this call did; nil if there is none in time.
+func (s *sharedInfos) get(ctx context.Context, a *meta.Assignment, ask func(context.Context, *meta.Assignment) *jsapi.StreamInfo) *jsapi.StreamInfo {
+	key := infoKey{a.ID, a.Revision}
+	s.mu.Lock()
+	if s.open[key] == nil {
+		s.open[key] = &sharedInfo{turn: make(chan struct{}, 1)}
+	}
+	c := s.open[key]
+	c.users++
+	before := c.asked.Load()
+	s.mu.Unlock()
+	defer func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if c.users--; c.users == 0 {
+			delete(s.open, key)
+		}
+	}()
+	select {
+	case c.turn <- struct{}{}:
+		defer func() { <-c.turn }()
+	case <-ctx.Done():
+		return nil
+	}
+	if c.from <= before && ctx.Err() == nil {
+		number := c.asked.Add(1)
+		if info := ask(ctx, a); info != nil {
+			c.info, c.from = info, number
+		}
+	}
+	if c.from <= before {
+		return nil
+	}
+	return new(*c.info) // the caller may change it
 }
 
 // How long the leaders of streams may take to answer for a list. Clients wait for five seconds.

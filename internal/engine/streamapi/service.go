@@ -27,6 +27,7 @@ type Service struct {
 	counts  apiCounts
 	queue   callQueue // of the calls that change the cluster's list of streams
 	arrived arrivedCalls
+	infos   sharedInfos
 }
 
 // Deliver implements sublist.Sink for API calls.

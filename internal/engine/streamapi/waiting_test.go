@@ -212,3 +212,27 @@ func TestResponsesDoNotPoll(t *testing.T) {
 		}
 	})
 }
+
+// TestCreatorsShareTheirRequests: many clients create the same stream, and the leader is asked far fewer times.
+func TestCreatorsShareTheirRequests(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := streamtest.NewCluster(t, func(c *streamtest.Cluster) { c.Delay = 20 * time.Millisecond })
+		time.Sleep(10 * time.Second)
+		for _, w := range f.MetaLeader().Servers {
+			var asked atomic.Int64
+			w.Client.Subscribe("$JS.API.STREAM.INFO.S", "", func(*local.Msg) { asked.Add(1) })
+			var responses []<-chan string
+			for range 100 {
+				responses = append(responses, w.Ask("$JS.API.STREAM.CREATE.S", `{"name":"S","num_replicas":3}`))
+			}
+			for _, r := range responses {
+				if text := <-r; !strings.Contains(text, `"did_create":true`) {
+					t.Fatal(text)
+				}
+			}
+			if n := asked.Load(); n == 0 || n > 20 {
+				t.Errorf("the leader was asked %d times", n)
+			}
+		}
+	})
+}
