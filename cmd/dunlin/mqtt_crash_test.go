@@ -145,6 +145,18 @@ func (f *mqttFleet) play() {
 	}
 	f.over.Store(true)
 	publishing.Wait()
+	defer func() { // before the subscriber ends
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		for p, count := range promised {
+			for i := range count {
+				if payload := payloadOf(p, i); f.got[payload] == 0 {
+					f.t.Errorf("%s, of %d from its publisher, is missing:%s", payload, count, f.about(payload))
+					break
+				}
+			}
+		}
+	}()
 	testkit.Eventually(f.t, "all messages arrive", func() bool {
 		f.mu.Lock()
 		defer f.mu.Unlock()
