@@ -48,7 +48,7 @@ func (r *Retained) Enqueue(list []*Replay, window int, release func(id uint16)) 
 	}
 }
 
-// Prune removes waiting replays whose filter is no longer subscribed, so a client cannot pile them up with ever new
+// Prune removes waiting replays whose filter is no longer subscribed, so a client cannot pile them up by changing its
 // filters either. The running replay ends by itself.
 func (r *Retained) Prune(subscribed func(filter string) bool) {
 	if len(r.Replays) > 1 {

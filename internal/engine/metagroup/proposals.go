@@ -59,7 +59,7 @@ func (g *Group) Propose(ctx context.Context, cmd *meta.Command) error {
 }
 
 // tryPropose sends a command as soon as there is a leader, and again to each new one, until done has the result or it is
-// time to repeat the command. It returns false if there is no leader to repeat it to.
+// time to repeat the command. It returns false if the group then has no leader.
 func (g *Group) tryPropose(ctx context.Context, cmd *meta.Command, body []byte, done chan error) (sent bool) {
 	ctx, cancel := context.WithTimeout(ctx, proposeRetry)
 	defer cancel()
