@@ -149,11 +149,14 @@ func (f *mqttFleet) play() {
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		for p, count := range promised {
+			var missing []int
 			for i := range count {
-				if payload := payloadOf(p, i); f.got[payload] == 0 {
-					f.t.Errorf("%s, of %d from its publisher, is missing:%s", payload, count, f.about(payload))
-					break
+				if f.got[payloadOf(p, i)] == 0 {
+					missing = append(missing, i)
 				}
+			}
+			if len(missing) > 0 {
+				f.t.Errorf("of %d messages from publisher %d, %v are missing:%s", count, p, missing, f.about(payloadOf(p, missing[0])))
 			}
 		}
 	}()

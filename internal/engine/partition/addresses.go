@@ -80,7 +80,7 @@ type Neighbour struct {
 
 // readdress moves the leader's subscriptions to the current API prefixes. It runs in the loop.
 func (p *Partition) readdress() {
-	p.directGets.set(false)
+	p.directGets.set(false, false)
 	p.directGets.updateSubs()
 	l := p.leader
 	if l == nil || p.ended != nil || l.p.handingOver.Load() {

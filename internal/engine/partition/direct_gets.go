@@ -75,7 +75,7 @@ func (g *getQueue) free() {
 func (d *directGets) updateSubs() {
 	p := d.p
 	if allowed := p.env.Net != nil && p.Assignment().Config.AllowDirect; !allowed || p.IsLeader() {
-		d.set(allowed)
+		d.set(allowed, false)
 	}
 }
 
@@ -83,16 +83,17 @@ func (d *directGets) updateSubs() {
 func (d *directGets) coverForLeader() {
 	p := d.p
 	if log := p.Log(); log != nil && !p.IsLeader() {
-		d.set(p.Assignment().Config.AllowDirect && log.Leader() == 0)
+		d.set(p.Assignment().Config.AllowDirect && log.Leader() == 0, true)
 	}
 }
 
-// set subscribes or unsubscribes.
-func (d *directGets) set(on bool) {
+// set subscribes or unsubscribes. A decision made as a follower is void if this server has been elected since then:
+// nothing would subscribe the leader again.
+func (d *directGets) set(on, asFollower bool) {
 	p := d.p
 	d.mu.Lock()
 	old := d.subs
-	if on = on && !d.stopped; on == (old != nil) {
+	if on = on && !d.stopped; on == (old != nil) || asFollower && p.IsLeader() {
 		d.mu.Unlock()
 		return
 	}
@@ -117,7 +118,7 @@ func (d *directGets) stop() {
 	d.mu.Lock()
 	d.stopped = true
 	d.mu.Unlock()
-	d.set(false)
+	d.set(false, false)
 }
 
 func (d *directGets) Deliver(run []wire.Msg, _ *sublist.Sub, b *sublist.Batch) (taken int) {
@@ -244,7 +245,7 @@ func (d *directGets) forwardGets(g *getQueue) {
 	log := p.Log()
 	leaderless := p.ended == nil && (log == nil || log.Leader() == 0)
 	if !leaderless {
-		d.set(false)
+		d.set(false, p.ended == nil)
 	}
 	for i := range g.list {
 		one := &g.list[i]

@@ -83,6 +83,22 @@ func TestDirectGetsWithoutLeader(t *testing.T) {
 	})
 }
 
+// TestNewLeaderKeepsDirectGets: a follower that stood in during an election, and then won it, continues to answer.
+func TestNewLeaderKeepsDirectGets(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := streamtest.NewCluster(t)
+		t.Cleanup(f.KillAll)
+		f.Create(`{"name":"KV","subjects":["kv.>"],"num_replicas":3,"allow_direct":true}`)
+		_, leader := f.Request("kv.a", "value")
+		time.Sleep(time.Second)
+		w := f.All()[leader]
+		w.Engine.Partition(w.Client.Account().Name, "KV").EndCoverLate()
+		if got := directGet(w, "KV.kv.a", "", time.Second); len(got) != 1 || !strings.HasSuffix(got[0], "value") {
+			t.Errorf("the leader answers %q", got)
+		}
+	})
+}
+
 // TestLaggingReplicaForwardsDirectGets: such a replica passes gets on to a server that is up to date. It still receives
 // them for a moment after it was the leader.
 func TestLaggingReplicaForwardsDirectGets(t *testing.T) {

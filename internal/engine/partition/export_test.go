@@ -54,3 +54,11 @@ func (p *Partition) KeptCommands() (list []uint64) {
 	}
 	return list
 }
+
+// EndCoverLate does what a follower does when it learns that the election is over, but only now.
+func (p *Partition) EndCoverLate() {
+	_ = p.inLoop(func() error {
+		p.directGets.forwardGets(new(getQueue))
+		return nil
+	})
+}
