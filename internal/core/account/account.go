@@ -61,6 +61,9 @@ type Account struct {
 	Distant Distant
 	// Loader is nil unless the account is loaded on demand, as in operator mode.
 	Loader Loader
+	// Links counts the routes, gateways and leaf nodes that have ever carried the account. It rises before a new link
+	// delivers anything. Messages may have been lost with the link that it replaces.
+	Links atomic.Uint64
 
 	mappings atomic.Pointer[mapping.Table]
 	limits   atomic.Pointer[Limits]

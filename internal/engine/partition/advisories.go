@@ -2,6 +2,7 @@ package partition
 
 import (
 	"math/rand/v2"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -60,7 +61,11 @@ func (ad *advisories) publishStream(subject string, event func(account string) a
 // publishBoth is publishStream with the complete subject.
 func (ad *advisories) publishBoth(subject string, event func(account string) any) {
 	p := ad.p
-	if p.Tenant.Listens(subject) {
+	switch {
+	case !p.Tenant.Listens(subject):
+	case strings.HasPrefix(subject, jsapi.SubjectStreamLeader) && p.out.pub != nil:
+		p.out.send([]byte(subject), nil, nil, jsapi.Encode(event(""))) // before anything that the new leader republishes
+	default:
 		p.Tenant.Client.Publish(subject, "", nil, jsapi.Encode(event("")))
 	}
 	if t := p.env.SystemTenant(); t != nil && t.Listens(subject) {

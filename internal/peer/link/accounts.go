@@ -76,6 +76,7 @@ func (c *Conn) open(name string) *Account {
 	if acc == nil {
 		return nil
 	}
+	acc.Links.Add(1)
 	in := &Account{Account: acc, sink: c.Sink(acc), pub: broker.New(acc, c.ID)}
 	in.remote = c.remote(in, c.Kind, c.Cluster, c.Own)
 	in.pub.Kind, in.pub.Origin = c.Kind, in.sink

@@ -120,7 +120,7 @@ func newAccountState(sv *Service, acc *account.Account) *accountState {
 		wills: delayedWills{}, requests: map[uint64]*pendingRequest{},
 	}
 	a.groupAcks = groupAcks{acct: a, open: map[uint64]groupAck{}}
-	a.cleaner = cleaner{acct: a, floors: map[string]timedFloor{}, elected: make(chan struct{}, 1)}
+	a.cleaner = cleaner{acct: a, floors: map[string]timedFloor{}, elections: elections{signal: make(chan struct{}, 1)}}
 	a.subscribe(a, a.prefix+">")
 	a.client.NoEcho = true
 	a.client.Subscribe(sessionPrefix+"*", "", a.handleRemoteRecord)
@@ -133,6 +133,12 @@ func newAccountState(sv *Service, acc *account.Account) *accountState {
 
 // clustered reports whether the account's clients can be connected to other servers.
 func (a *accountState) clustered() bool { return a.account.Servers != nil }
+
+// possibleGaps counts the events in which messages that the log republishes may have been lost: its elections, and new
+// links to other servers. It rises before any later message arrives.
+func (a *accountState) possibleGaps() uint64 {
+	return a.cleaner.elections.count.Load() + a.account.Links.Load()
+}
 
 // subscribe subscribes sink to subj and announces the interest to other servers.
 func (a *accountState) subscribe(sink sublist.Sink, subj string) *sublist.Sub {

@@ -6,11 +6,14 @@ import (
 	"fmt"
 	"math"
 	"strconv"
+	"sync/atomic"
 	"time"
 
 	"dunlin/internal/core/mqttsession"
+	"dunlin/internal/core/sublist"
 	"dunlin/internal/engine/local"
 	"dunlin/internal/proto/jsapi"
+	"dunlin/internal/proto/wire"
 )
 
 const (
@@ -23,9 +26,25 @@ const (
 
 // cleaner does an account's periodic work: it ticks the connections, and purges messages that no session needs.
 type cleaner struct {
-	acct    *accountState
-	elected chan struct{}         // signals that the log has a new leader
-	floors  map[string]timedFloor // by server; guarded by accountState.mu
+	acct      *accountState
+	elections elections
+	floors    map[string]timedFloor // by server; guarded by accountState.mu
+}
+
+// elections is the sink for the advisories that the log has a new leader.
+type elections struct {
+	count  atomic.Uint64
+	signal chan struct{}
+}
+
+// Deliver implements sublist.Sink.
+func (e *elections) Deliver(run []wire.Msg, _ *sublist.Sub, _ *sublist.Batch) int {
+	e.count.Add(1)
+	select {
+	case e.signal <- struct{}{}:
+	default:
+	}
+	return len(run)
 }
 
 // timedFloor is the first sequence that was needed at some time.
@@ -37,12 +56,7 @@ type timedFloor struct {
 // watchCluster subscribes to the log's elections and to the floors of other servers.
 func (cl *cleaner) watchCluster() {
 	a := cl.acct
-	a.client.Subscribe("$JS.EVENT.ADVISORY.STREAM.LEADER_ELECTED."+messagesStream, "", func(*local.Msg) {
-		select {
-		case cl.elected <- struct{}{}:
-		default:
-		}
-	})
+	a.subscribe(&cl.elections, jsapi.SubjectStreamLeader+messagesStream)
 	a.client.Subscribe(floorPrefix+"*", "", func(m *local.Msg) {
 		if n, err := strconv.ParseUint(string(m.Payload), 10, 64); err == nil {
 			a.mu.Lock()
@@ -57,6 +71,7 @@ func (cl *cleaner) run(ctx context.Context) {
 	defer tick.Stop()
 	var (
 		purged, offered uint64 // all sessions have been offered what the log had at the previous tick
+		gaps            uint64
 		leader          string
 		delay           purgeDelay
 	)
@@ -64,13 +79,17 @@ func (cl *cleaner) run(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-cl.elected:
+		case <-cl.elections.signal:
 		case <-tick.C:
 		}
 		tick.Reset(tickInterval)
 		a.retainedStores.tick()
 		a.expireSessions()
-		a.searchLog(ctx)
+		if now := a.possibleGaps(); now != gaps {
+			gaps = now
+			a.markUnsearched()
+		}
+		a.searchLog(ctx, offered)
 		needed, purges := cl.exchangeFloors(cl.localFloor())
 		needed = min(needed, offered+1)
 		var info struct {

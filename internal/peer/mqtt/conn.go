@@ -218,7 +218,7 @@ func (c *conn) handleResponse(kind byte, n uint64, m *wire.Msg, b *sublist.Batch
 	case kindQoS1Stored, kindQoS2Held, kindQoS2Stored, kindRetainedStored:
 		over = c.acker.handleStored(kind, uint16(n), m.Body[m.Header:])
 	case kindLog:
-		over = c.log.handleRead(m)
+		over = c.log.handleRead(n, m)
 	case kindScan:
 		over = c.retained.handleScanRead(n, m)
 	case kindReplay:
@@ -248,9 +248,7 @@ func (c *conn) tick(newLeader bool) {
 	if c.session.Tick() {
 		c.session.beginSave()
 	}
-	if c.log.Tick(newLeader) {
-		c.log.readBatch()
-	}
+	c.log.tick(newLeader)
 	c.retained.tick(newLeader)
 	if c.session.persistent && c.session.Changed && !c.session.Saving {
 		c.session.beginSave()

@@ -23,6 +23,7 @@ type offlineSession struct {
 	subs       []*sublist.Sub
 	from       atomic.Uint64 // the first sequence that the client may need, or 0
 	unsearched atomic.Uint64 // where the search of the log for such a message starts; 0 once it is done
+	searched   uint64        // the log has nothing for the client up to here; only the cleaner changes it
 	expires    time.Time     // zero if the session never expires
 }
 
@@ -53,7 +54,7 @@ func (groupInterest) Deliver([]wire.Msg, *sublist.Sub, *sublist.Batch) int { ret
 // addOffline registers an offline session; see offlineSession for from and unsearched. The caller announces the new
 // interest to other servers.
 func (a *accountState) addOffline(key string, r *mqttsession.Record, from, unsearched uint64) {
-	o := new(offlineSession)
+	o := &offlineSession{searched: r.Floor}
 	o.from.Store(from)
 	o.unsearched.Store(unsearched)
 	if r.Expiry > 0 {
@@ -154,8 +155,19 @@ func (a *accountState) loadSessions(ctx context.Context) error {
 	}
 }
 
-// searchLog finds the first message that each loaded session needs.
-func (a *accountState) searchLog(ctx context.Context) {
+// markUnsearched has the log searched again for the offline sessions, which may have missed a live message.
+func (a *accountState) markUnsearched() {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for _, o := range a.offline {
+		if next := o.searched + 1; o.from.Load() == 0 || o.from.Load() > next {
+			o.unsearched.CompareAndSwap(0, next)
+		}
+	}
+}
+
+// searchLog finds the first message that each unsearched session needs. The log is known to reach the sequence last.
+func (a *accountState) searchLog(ctx context.Context, last uint64) {
 	var list []*offlineSession
 	a.mu.Lock()
 	for _, o := range a.offline {
@@ -179,8 +191,9 @@ func (a *accountState) searchLog(ctx context.Context) {
 			if err != nil {
 				return // the next tick tries again
 			}
-			if len(found) > 0 {
-				o.lowerFrom(seqOf(found[0].header))
+			if o.searched = max(o.searched, last); len(found) > 0 {
+				o.searched = seqOf(found[0].header) - 1
+				o.lowerFrom(o.searched + 1)
 			}
 		}
 		o.unsearched.Store(0)

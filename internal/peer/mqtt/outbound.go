@@ -24,7 +24,7 @@ func (c *conn) Append(m *wire.Msg, s *sublist.Sub, own bool) (taken, full, over 
 	case !fromLog && !sub.awaitsLogCopy(m):
 		return c.writer.writeMessage(m, plain, sub, new(mqttwire.Message))
 	case fromLog && sub.readsLog(): // otherwise a group's consumer delivers it, or the client has lowered the QoS to 0
-		if seq := seqOf(m.Body[:m.Header]); c.log.AdmitLive(seq) {
+		if seq := seqOf(m.Body[:m.Header]); c.log.admitLive(seq) {
 			return c.log.offerMessage(m, seq, plain, sub)
 		}
 	}
@@ -44,6 +44,34 @@ func (c *conn) AppendRun(run []wire.Msg, s *sublist.Sub, own bool) (taken int, o
 type logReader struct {
 	conn *conn
 	mqttsession.Backlog
+	read uint64 // the number of the latest read; responses to earlier ones are dropped
+	gaps uint64 // the account's possibleGaps when the reader last checked
+}
+
+// admitLive reports whether a live message is the next one for the client.
+func (l *logReader) admitLive(seq uint64) bool {
+	l.closeGaps()
+	return l.AdmitLive(seq)
+}
+
+// closeGaps reads the log if live messages may have been lost. The next one would move the cursor past them.
+func (l *logReader) closeGaps() {
+	c := l.conn
+	if gaps := c.acct.possibleGaps(); gaps != l.gaps && l.hasPosition() && c.subs.logged > 0 {
+		l.gaps, l.Behind = gaps, true
+		l.readBatch()
+	}
+}
+
+// hasPosition reports whether the cursor knows where the client's messages begin, even before it has received one.
+func (l *logReader) hasPosition() bool { return l.conn.session.persistent || l.conn.acct.clustered() }
+
+// tick repeats a read that has made no progress, or that went to a former leader.
+func (l *logReader) tick(newLeader bool) {
+	if l.Tick(newLeader) {
+		l.readBatch()
+	}
+	l.closeGaps()
 }
 
 // offerMessage sends a message of the log unless it has to wait. sub is the subscription it arrived by, if any.
@@ -72,11 +100,12 @@ func (l *logReader) offerMessage(m *wire.Msg, seq uint64, plain []byte, sub *sub
 	return taken, full, over
 }
 
-// readBatch requests the next messages of the log, if the client is behind and has room.
+// readBatch requests the next messages of the log, if the client is behind and has room. With only some of a session's
+// filters, it would skip the messages of the others.
 func (l *logReader) readBatch() {
 	c := l.conn
 	room := c.room()
-	if room == 0 || c.subs.logged == 0 || !l.StartRead() {
+	if room == 0 || c.subs.logged == 0 || c.session.resuming || !l.StartRead() {
 		return
 	}
 	q := batchRequest{Seq: l.Next(), Batch: min(room, readMax), MaxBytes: readBytesMax}
@@ -85,11 +114,15 @@ func (l *logReader) readBatch() {
 			q.Subjects = s.appendSubjects(q.Subjects, logPrefix)
 		}
 	}
-	c.requestRead(messagesStream, kindLog, 0, encodeJSON(&q))
+	l.read++
+	c.requestRead(messagesStream, kindLog, l.read, encodeJSON(&q))
 }
 
 // handleRead handles a message that was read from the log, or the end of a batch.
-func (l *logReader) handleRead(m *wire.Msg) (over bool) {
+func (l *logReader) handleRead(read uint64, m *wire.Msg) (over bool) {
+	if read != l.read {
+		return false
+	}
 	header := m.Body[:m.Header]
 	if !isStatus(header) {
 		if plain := storedSubject(header, logPrefix); len(plain) > 0 && l.AdmitRead() {
@@ -108,7 +141,7 @@ func (l *logReader) catchUp() {
 	l.conn.client.Settle()
 	l.conn.queue.Lock()
 	defer l.conn.queue.Unlock()
-	l.Behind = l.conn.subs.logged > 0
+	l.Behind, l.gaps = l.conn.subs.logged > 0, l.conn.acct.possibleGaps()
 	l.readBatch()
 }
 
@@ -116,7 +149,7 @@ func (l *logReader) catchUp() {
 // without the lock.
 func (l *logReader) skipExisting() (last uint64) {
 	c := l.conn
-	if !c.session.persistent && !c.acct.clustered() || c.session.resuming {
+	if !l.hasPosition() || c.session.resuming {
 		return 0 // the client does not read older messages, or the subscription is not new
 	}
 	last, err := c.acct.lastSeq(c.client.Context(), messagesStream)

@@ -60,10 +60,42 @@ func TestSearchWithoutLeader(t *testing.T) {
 	for status, left := range map[string]uint64{noLeader: 7, notFound: 0} {
 		a := accountAnswering(t, status)
 		a.addOffline("key", &mqttsession.Record{Filters: []mqttsession.Filter{{Text: "a", QoS: 1}}}, 0, 7)
-		a.searchLog(t.Context())
+		a.searchLog(t.Context(), 0)
 		if got := a.offline["key"].unsearched.Load(); got != left {
 			t.Errorf("after %q, the log is to be searched from %d, expected %d", status, got, left)
 		}
+	}
+}
+
+// TestSearchAfterGap: the log keeps what an offline session may have missed, and is searched for it only once.
+func TestSearchAfterGap(t *testing.T) {
+	a := accountAnswering(t, notFound)
+	a.addOffline("key", &mqttsession.Record{Floor: 6, Filters: []mqttsession.Filter{{Text: "a", QoS: 1}}}, 0, 0)
+	for _, want := range []uint64{7, 21} {
+		a.markUnsearched()
+		if got := a.cleaner.localFloor(); got != want {
+			t.Errorf("the log is kept from %d, want %d", got, want)
+		}
+		a.searchLog(t.Context(), 20)
+	}
+}
+
+// TestEndOfRepeatedRead: the end of a read that was given up does not end the read that has replaced it.
+func TestEndOfRepeatedRead(t *testing.T) {
+	log := &idleConn().log
+	log.Behind, log.read = true, 2
+	log.StartRead()
+	if log.handleRead(1, statusMsg(notFound)); log.AdmitLive(4) {
+		t.Error("a live message may overtake the messages that are being read")
+	}
+}
+
+// TestNoReadWhileResuming: the log is not read before all filters of the session are in place.
+func TestNoReadWhileResuming(t *testing.T) {
+	c := idleConn()
+	c.window, c.subs.logged, c.session.resuming, c.log.Behind = 10, 1, true, true
+	if c.log.readBatch(); !c.log.Behind {
+		t.Error("the log is being read")
 	}
 }
 
@@ -79,7 +111,7 @@ func TestReadWithoutLeader(t *testing.T) {
 		log.Flights, log.Behind = []mqttsession.Flight{{Seq: 3}}, true
 		log.Connect(10, nil)
 		log.StartRead()
-		log.handleRead(statusMsg(status))
+		log.handleRead(0, statusMsg(status))
 		if reading := !log.AdmitLive(4); len(log.Flights) != left || reading != (left > 0) || log.Behind {
 			t.Errorf("after %q, %d messages are open, and reading is %v", status, len(log.Flights), reading)
 		}

@@ -92,15 +92,16 @@ func (s *session) resume(r *mqttsession.Record) {
 	c.log.Connect(c.window, c.writer.writePubrel)
 	c.retained.Enqueue(r.Retained, c.window, c.writer.writePubrel)
 	c.log.Behind = true // hold messages back until all subscriptions exist, to keep their order
-	s.recorded = true
+	s.recorded, s.resuming = true, true
 	c.queue.Unlock()
-	s.resuming = true
 	for _, f := range r.Filters {
 		c.subs.addFilter(&mqttwire.Filter{
 			Text: []byte(f.Text), QoS: f.QoS, NoLocal: f.NoLocal, RetainAsPublished: f.RetainAsPublished, RetainHandling: 2,
 		}, f.ID)
 	}
+	c.queue.Lock()
 	s.resuming = false
+	c.queue.Unlock()
 	c.log.catchUp()
 	c.queue.Lock()
 	c.groups.resumeOwned(r.Own)
