@@ -60,9 +60,8 @@ type Parser struct {
 
 	// The last line of a message without a reply subject and queues, and its parsed form: busy publishers repeat
 	// themselves.
-	last    [lastMax]byte
-	lastLen int
-	said    line
+	last []byte
+	said line
 
 	words [][]byte
 	names []byte // memory for the queue names of a message whose line was rewritten
@@ -88,7 +87,7 @@ const lastMax = 256
 // avoids copying the payload.
 func (p *Parser) Next(buf []byte) (op Op, n int, err error) {
 	p.Need = 0
-	if p.lastLen > 0 && len(buf) >= p.lastLen && p.said.own == p.Own && string(buf[:p.lastLen]) == string(p.last[:p.lastLen]) {
+	if n := len(p.last); n > 0 && len(buf) >= n && p.said.own == p.Own && string(buf[:n]) == string(p.last) {
 		return p.again(buf)
 	}
 	end := bytes.IndexByte(buf, '\n') + 1
@@ -129,7 +128,7 @@ func (p *Parser) operation(buf []byte, end int, verb, args []byte) (Op, int, err
 	case verbQMsg:
 		op, n, err := p.message(buf, end, args, false, true)
 		if p.Alone = true; err == nil && len(p.Queues) == 0 {
-			p.lastLen, err = 0, ErrMsgArgs
+			p.last, err = p.last[:0], ErrMsgArgs
 		}
 		return op, n, err
 	case verbLMsg:
@@ -350,7 +349,7 @@ func (p *Parser) message(buf []byte, end int, args []byte, leaf, header bool) (O
 			said.accEnd = said.accAt + len(p.Account)
 		}
 		said.own = p.Own
-		p.lastLen, p.said = copy(p.last[:], buf[:end]), said
+		p.last, p.said = append(p.last[:0], buf[:end]...), said
 	}
 	return p.body(buf, end, said)
 }
@@ -411,7 +410,7 @@ func (p *Parser) again(buf []byte) (Op, int, error) {
 	}
 	m := &p.Msg
 	m.Subject, m.Reply, m.Header = buf[said.subjAt:said.subjEnd], nil, said.header
-	return p.body(buf, p.lastLen, *said)
+	return p.body(buf, len(p.last), *said)
 }
 
 // whole checks whether the payload after the line buf[:end] has arrived.
