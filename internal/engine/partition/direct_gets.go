@@ -1,10 +1,13 @@
 package partition
 
 import (
+	"context"
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
+	"dunlin/internal/base/task"
 	"dunlin/internal/core/sublist"
 	"dunlin/internal/proto/jsapi"
 	"dunlin/internal/proto/wire"
@@ -22,10 +25,11 @@ type directGets struct {
 	p            *Partition
 	waitingBytes atomic.Int64 // the size of the unanswered gets
 
-	mu      sync.Mutex
-	subs    []*sublist.Sub
-	stopped bool      // the stream has ended here
-	queued  *getQueue // the gets that wait for the next commit index
+	mu        sync.Mutex
+	subs      []*sublist.Sub
+	lingering []*sublist.Sub // see linger
+	stopped   bool           // the stream has ended here
+	queued    *getQueue      // the gets that wait for the next commit index
 }
 
 // directGroup is the queue group of all servers that answer direct gets.
@@ -83,8 +87,47 @@ func (d *directGets) updateSubs() {
 func (d *directGets) coverForLeader() {
 	p := d.p
 	if log := p.Log(); log != nil && !p.IsLeader() {
-		d.set(p.Assignment().Config.AllowDirect && log.Leader() == 0, true)
+		allowed, leaderless := p.Assignment().Config.AllowDirect, log.Leader() == 0
+		if allowed && !leaderless {
+			d.linger()
+		}
+		d.set(allowed && leaderless, true)
 	}
+}
+
+// lingerTime is how long other servers may still send gets after this one has unsubscribed.
+const lingerTime = 2 * time.Second
+
+// linger doubles the subscriptions for a moment, without announcing that, for the gets that are already on their way.
+func (d *directGets) linger() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.subs == nil || d.p.IsLeader() {
+		return
+	}
+	var list []*sublist.Sub
+	for _, sub := range d.subs {
+		list = append(list, sublist.NewSub(d, []byte(sub.Subject()), []byte(directGroup), nil))
+		d.p.Tenant.Account.Subs.Insert(list[len(list)-1])
+	}
+	d.endLinger()
+	d.lingering = list
+	d.p.env.Tasks.Go("linger", func(ctx context.Context) {
+		task.Sleep(ctx, lingerTime)
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		if slices.Equal(d.lingering, list) {
+			d.endLinger()
+		}
+	})
+}
+
+// endLinger undoes linger. The caller holds mu.
+func (d *directGets) endLinger() {
+	for _, sub := range d.lingering {
+		d.p.Tenant.Account.Subs.Remove(sub)
+	}
+	d.lingering = nil
 }
 
 // set subscribes or unsubscribes. A decision made as a follower is void if this server has been elected since then:
@@ -117,6 +160,7 @@ func (d *directGets) set(on, asFollower bool) {
 func (d *directGets) stop() {
 	d.mu.Lock()
 	d.stopped = true
+	d.endLinger()
 	d.mu.Unlock()
 	d.set(false, false)
 }
@@ -246,6 +290,9 @@ func (d *directGets) forwardGets(g *getQueue) {
 	leaderless := p.ended == nil && (log == nil || log.Leader() == 0)
 	if !leaderless {
 		d.set(false, p.ended == nil)
+		d.mu.Lock()
+		d.endLinger()
+		d.mu.Unlock()
 	}
 	for i := range g.list {
 		one := &g.list[i]

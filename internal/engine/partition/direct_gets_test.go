@@ -83,6 +83,23 @@ func TestDirectGetsWithoutLeader(t *testing.T) {
 	})
 }
 
+// TestDirectGetOnItsWayToTheOldLeader: that server still answers it, although it has unsubscribed.
+func TestDirectGetOnItsWayToTheOldLeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := streamtest.NewCluster(t)
+		f.Create(`{"name":"KV","subjects":["kv.>"],"num_replicas":3,"allow_direct":true}`)
+		_, old := f.Request("kv.a", "value")
+		time.Sleep(time.Second)
+		f.Request("$JS.API.STREAM.LEADER.STEPDOWN.KV", "")
+		for _, answers := range []int{1, 0} {
+			time.Sleep(1500 * time.Millisecond)
+			if got := directGet(f.All()[old], "KV.kv.a", "", time.Second); len(got) != answers {
+				t.Errorf("the old leader answers %q, want %d answers", got, answers)
+			}
+		}
+	})
+}
+
 // TestNewLeaderKeepsDirectGets: a follower that stood in during an election, and then won it, continues to answer.
 func TestNewLeaderKeepsDirectGets(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
