@@ -2,7 +2,6 @@ package jetstream
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"sync"
@@ -15,7 +14,6 @@ import (
 	"dunlin/internal/engine/journal"
 	"dunlin/internal/engine/metagroup"
 	"dunlin/internal/engine/partition"
-	"dunlin/internal/engine/peerrpc"
 	"dunlin/internal/engine/replica"
 	"dunlin/internal/proto/jsapi"
 )
@@ -26,9 +24,6 @@ type reconciler struct {
 	sync.Locker                                     // Engine.changing
 	unopened    map[journal.ID]*partition.Partition // partitions that could not be opened, and are tried again; guarded by the lock
 }
-
-// maintainEvery is how often a server looks for groups whose members have to change.
-const maintainEvery = 200 * time.Millisecond
 
 // auditEvery is how often the leader of a stream compares its replicas, if anything has changed.
 const auditEvery = 10 * time.Second
@@ -219,63 +214,6 @@ func (rc *reconciler) Abandon(lost []journal.ID) {
 			rc.closeStream(id)
 			rc.log.Error(fmt.Sprintf("Stream %q of account %q is not served by this server, which was removed from the cluster: others have gone on without it. Its messages are kept in %s", p.Name, p.Tenant.Account.Name, catalog.MessagesDir(rc.o.Dir, id)))
 		})
-	}
-}
-
-// maintain gives the groups of streams the members that the metadata specifies, and registers this server's own streams.
-func (rc *reconciler) maintain(ctx context.Context, g *metagroup.Group) {
-	advisedTerm, unknown := uint64(0), time.Now()
-	for {
-		rc.reconcileMembers(ctx, g)
-		advisedTerm = rc.adviseLeader(g, advisedTerm)
-		rc.env.WatchLeaders()
-		if err := rc.registerOwn(ctx, g); err == nil {
-			unknown = time.Now()
-		} else if ctx.Err() == nil && time.Since(unknown) > registerWarnAfter {
-			unknown = time.Now()
-			rc.log.Warn(fmt.Sprintf("The other servers do not know yet which streams this one has: %v", err))
-		}
-		if !task.Sleep(ctx, maintainEvery) {
-			return
-		}
-	}
-}
-
-// adviseLeader publishes that this server is the meta leader, unless it has done so in this term. It returns the last
-// term that was announced.
-func (rc *reconciler) adviseLeader(g *metagroup.Group, advised uint64) uint64 {
-	if !g.IsLeader() {
-		return advised
-	}
-	status, n := g.Log().Status(), rc.env.Net
-	if status.Term != advised {
-		rc.env.AdviseSystem(jsapi.SubjectDomainLeader, &jsapi.DomainLeader{
-			Event: partition.NewEvent(jsapi.TypeDomainLeader), Leader: peerrpc.PeerID(n.Self), Replicas: n.DescribeMembers(status, nil), Cluster: n.ClusterName(), Domain: rc.o.Domain,
-		})
-	}
-	return status.Term
-}
-
-// reconcileMembers changes the members of the groups that this server leads, if the metadata specifies others.
-func (rc *reconciler) reconcileMembers(ctx context.Context, g *metagroup.Group) {
-	changing := rc.env.Select(func(p *partition.Partition) bool { return p.IsLeader() && p.Replicated() && !p.Group.MembersSettled() })
-	noQuorum := false // the meta group has no majority
-	for _, p := range changing {
-		a := p.Assignment()
-		done, err := p.Group.ReconcileMembers(a.Replicas)
-		if err != nil || !done {
-			continue // it is tried again soon
-		}
-		if len(a.Leaving) > 0 || a.Move != nil {
-			if noQuorum { // this proposal would time out, too
-				continue
-			}
-			if err := g.Propose(ctx, &meta.Command{Settled: &meta.Settled{Stream: a.ID, Revision: a.Revision}}); err != nil {
-				noQuorum = errors.Is(err, metagroup.ErrNoQuorum)
-				continue
-			}
-		}
-		p.Group.SetMembersSettled(a.Revision)
 	}
 }
 
