@@ -38,6 +38,8 @@
 // Nobody interrupts an election for a second or two, plus the time that its own disk needs. That time doubles with each
 // election that fails, so distant servers and slow disks delay a leader, but do not prevent one.
 //
+// A replica that cannot store or apply commands ([Log.SetUnfit], [Groups.SetUnfit]) hands over, and campaigns last.
+//
 // # Concurrency
 //
 // A [Group] belongs to one goroutine at a time. Any goroutine may call a [Log], which calls its owner under its lock.

@@ -9,7 +9,10 @@ import (
 func (l *Log) Leader() Node {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.group.Leader()
+	if leader := l.group.Leader(); !l.stopped || leader != l.self {
+		return leader
+	}
+	return 0
 }
 
 // Term is the last one that this member knows.

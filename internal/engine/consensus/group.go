@@ -56,6 +56,9 @@ type Group struct {
 	turn    int // ticks until it campaigns, because the leader is gone; 0: normal elections
 	storing int // writes that are not synced yet
 	backoff backoff
+
+	unfit      bool // see tickFitness
+	leaderless int  // ticks
 }
 
 // Effects are the results of a call. They have to be carried out in this order: store, send, apply.
@@ -232,7 +235,7 @@ func (g *Group) collect(e *Effects) error {
 		default:
 			if m.GetType() == pb.MsgSnap {
 				e.Behind = append(e.Behind, Node(m.GetTo()))
-			} else {
+			} else if !g.withholds(m) {
 				e.Send = append(e.Send, m)
 			}
 		}

@@ -1,6 +1,7 @@
 package consensus
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -43,13 +44,15 @@ type Groups struct {
 	up    map[Node]int // the servers that are up, and how many of their audits are missing
 	news  []news       // that the groups do not know yet
 
-	full   atomic.Bool // the journal refuses messages
+	full   atomic.Bool                   // the journal refuses messages
+	unfit  atomic.Pointer[map[Node]bool] // see SetUnfit
 	budget Budget
 }
 
 // New starts the clock.
 func New(o Options) *Groups {
 	gs := &Groups{o: o, byID: map[journal.ID]*Log{}, awake: map[*Log]bool{}, up: map[Node]int{}}
+	gs.unfit.Store(new(map[Node]bool))
 	o.Tasks.Go("consensus clock", func(ctx context.Context) {
 		t := time.NewTicker(tick)
 		defer t.Stop()
@@ -75,9 +78,14 @@ func New(o Options) *Groups {
 // same connection.
 const FrameKind = 1
 
-// frameHead precedes a message of Raft: the kind, the group's number, little endian, and whether the sender's journal
-// refuses messages because it is full.
+// frameHead precedes a message of Raft: the kind, the group's number, little endian, and flags.
 const frameHead = 1 + 8 + 1
+
+// The flags of a frame. Earlier versions take any of them for flagFull.
+const (
+	flagFull  = 1 << iota // the sender's journal refuses messages
+	flagUnfit             // the sending replica cannot apply commands
+)
 
 // Receive handles a frame from another server. It returns an error if the frame is invalid.
 func (gs *Groups) Receive(frame []byte) error {
@@ -98,7 +106,7 @@ func (gs *Groups) Receive(frame []byte) error {
 	if l != nil && Node(m.GetTo()) == l.self { // otherwise it is for an earlier replica of this server
 		l.step(func() (Effects, error) {
 			if from := Node(m.GetFrom()); l.group.members.Has(from) {
-				l.heard[from] = heard{time.Now(), frame[frameHead-1] != 0}
+				l.heard[from] = heard{time.Now(), frame[frameHead-1]&flagFull != 0, frame[frameHead-1]&flagUnfit != 0}
 			}
 			if len(l.backlog) > 0 && len(m.GetEntries()) > 0 {
 				return Effects{}, nil // the leader will send them again
@@ -111,8 +119,9 @@ func (gs *Groups) Receive(frame []byte) error {
 
 // heard describes the last message of a replica.
 type heard struct {
-	at   time.Time
-	full bool // its server's journal refuses messages
+	at    time.Time
+	full  bool // its server's journal refuses messages
+	unfit bool
 }
 
 // Owner is called by a log, from any goroutine. It must not wait.
@@ -153,7 +162,8 @@ type Log struct {
 	ledLast Node      // the last one that is known
 	ledAt   time.Time // when it replaced the previous one
 	// suspended: it is stopped until the group is opened again.
-	suspended bool
+	suspended  bool
+	ownerUnfit bool // see SetUnfit
 
 	// Effects that are waiting for the disk, oldest first.
 	queue struct {
@@ -264,6 +274,7 @@ func (l *Log) do(e Effects, err error) {
 	l.noReads()
 	l.release()
 	if !errors.Is(err, journal.ErrClosed) { // otherwise the server is shutting down
+		l.resign()
 		l.owner.Failed(err)
 	}
 }
@@ -271,6 +282,9 @@ func (l *Log) do(e Effects, err error) {
 func (l *Log) send(m *pb.Message) {
 	frame, err := proto.MarshalOptions{}.MarshalAppend(l.groups.frame(l.id), m)
 	if err == nil {
+		if l.ownerUnfit {
+			frame[frameHead-1] |= flagUnfit
+		}
 		l.groups.o.Send(l.Server(Node(m.GetTo())), frame) // lost messages are repeated
 	}
 }
@@ -362,7 +376,7 @@ func (l *Log) stop() {
 // follows.
 func (l *Log) HandOver() {
 	l.step(func() (Effects, error) {
-		if next := l.group.Successor(); next != 0 && l.group.Leader() == l.group.self {
+		if next := cmp.Or(l.fitSuccessor(), l.group.Successor()); next != 0 && l.group.Leader() == l.group.self {
 			return l.group.Transfer(next)
 		}
 		return Effects{}, nil

@@ -129,6 +129,9 @@ func (l *Log) tick() {
 			return Effects{}, err
 		}
 		l.tickReads()
+		if l.tickFitness(); l.stopped {
+			return Effects{}, nil
+		}
 		e, err := l.group.Tick()
 		if l.holds() || l.group.leads && l.fullVoters() > 0 { // it needs to know when they have space again
 			l.group.wake()

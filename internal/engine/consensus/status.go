@@ -26,6 +26,7 @@ type Status struct {
 type ReplicaStatus struct {
 	Replica Node
 	Learner bool
+	Unfit   bool      // it should not lead
 	Match   uint64    // the last entry that it is known to have
 	Lacks   uint64    // how many entries it lacks after that
 	Heard   time.Time // its last message; zero if there was none
@@ -38,6 +39,7 @@ func (l *Log) Status() Status {
 	s := l.group.status()
 	for i := range s.Replicas {
 		r := &s.Replicas[i]
+		r.Unfit = l.isUnfit(r.Replica)
 		if r.Heard = l.heard[r.Replica].at; r.Replica == l.self || l.asleep && l.isUp(r.Replica) {
 			r.Heard = time.Now()
 		}
