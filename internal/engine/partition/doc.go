@@ -3,10 +3,10 @@
 // group; what it needs from its server is in an Env.
 //
 // Owns: one loop for each active partition, everything that only a leader does (proposals, deliveries, timers, sources),
-// direct gets, checkpoints, snapshots for other replicas, and the advisories about all that.
+// direct gets, checkpoints, and the advisories about all that.
 //
-// Does not own: the data on disk and its recovery (engine/replica), what happens to a message (core/stream), or what a
-// consumer delivers (core/consumer).
+// Does not own: the data on disk and its recovery (engine/replica), snapshots for other replicas (engine/catchup), what
+// happens to a message (core/stream), or what a consumer delivers (core/consumer).
 //
 // # The life of a message
 //

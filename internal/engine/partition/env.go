@@ -17,6 +17,7 @@ import (
 	"dunlin/internal/base/task"
 	"dunlin/internal/core/meta"
 	"dunlin/internal/engine/catalog"
+	"dunlin/internal/engine/catchup"
 	"dunlin/internal/engine/journal"
 	"dunlin/internal/engine/peerrpc"
 	"dunlin/internal/engine/quota"
@@ -67,8 +68,8 @@ type Env struct {
 	scheduler   *clock.Scheduler[*Partition]
 	writers     chan struct{} // has a slot for each checkpoint that may be written at the same time
 	openBatches openBatches
-	transfers   transfers
-	reclaimed   atomic.Int64 // when Reclaim last ran
+	copier      *catchup.Copier // nil outside a cluster
+	reclaimed   atomic.Int64    // when Reclaim last ran
 
 	mu      sync.RWMutex
 	tenants map[string]*Tenant
@@ -88,11 +89,8 @@ func NewEnv(o Options) *Env {
 // opened.
 func (e *Env) Join(n *peerrpc.Network, m Metadata) {
 	e.Net, e.metadata = n, m
-	e.transfers = transfers{slots: make(chan struct{}, snapshotsMax), incoming: map[journal.ID]*incoming{}, outgoing: map[outgoing]bool{}}
-	n.Handle(peerrpc.FrameRepair, e.repairOther)
+	e.copier = catchup.New(n, e.copiedStream)
 	n.Handle(peerrpc.FrameAudit, e.receiveAudit)
-	n.HandleSnapshot(peerrpc.SectionStream, e.receiveSnapshot)
-	peerrpc.Serve(n, "lacks", e.base)
 }
 
 // Stop stops the timers, and hands the accounts to the caller, which shuts them down.

@@ -2,13 +2,10 @@ package partition
 
 import (
 	"context"
-	"encoding/binary"
 	"fmt"
 	"time"
 
 	"dunlin/internal/engine/consensus"
-	"dunlin/internal/engine/journal"
-	"dunlin/internal/engine/peerrpc"
 	"dunlin/internal/engine/replica"
 )
 
@@ -19,8 +16,7 @@ const (
 	repairRetryMax = 10 * time.Second
 )
 
-// repair requests a snapshot until the damaged replica has one. The frame contains the stream's group and the replica's
-// number, little endian.
+// repair requests a snapshot until the damaged replica has one.
 func (sn *snapshots) repair(ctx context.Context) {
 	p := sn.p
 	e := p.env
@@ -35,17 +31,10 @@ func (sn *snapshots) repair(ctx context.Context) {
 			return nil
 		})
 		a := p.Assignment()
-		mine := a.ReplicaOn(e.Net.Self)
-		if err != nil || !offline || mine == nil {
+		if err != nil || !offline || a.ReplicaOn(e.Net.Self) == nil {
 			return
 		}
-		frame := binary.LittleEndian.AppendUint64([]byte{peerrpc.FrameRepair}, uint64(p.ID))
-		frame = binary.LittleEndian.AppendUint64(frame, uint64(mine.Number))
-		for _, other := range a.Replicas {
-			if other.Server != e.Net.Self {
-				e.Net.Send(other.Server, frame)
-			}
-		}
+		e.copier.RequestRepair(a)
 		select {
 		case <-time.After(wait):
 		case <-ctx.Done():
@@ -71,22 +60,4 @@ func (sn *snapshots) handleDamage(now int64) {
 	if l, ok := p.replica.Log.(*consensus.Log); ok {
 		p.env.Tasks.Go("hand over", func(context.Context) { l.HandOver() })
 	}
-}
-
-// repairOther sends a snapshot to a damaged replica, if this server leads the stream.
-func (e *Env) repairOther(body []byte) error {
-	if len(body) != 16 {
-		return peerrpc.ErrSection
-	}
-	p := e.Partition(journal.ID(binary.LittleEndian.Uint64(body)))
-	to := consensus.Node(binary.LittleEndian.Uint64(body[8:]))
-	if p == nil || !p.IsLeader() {
-		return nil
-	}
-	p.Do(func() {
-		if l, ok := p.replica.Log.(*consensus.Log); ok && p.leader != nil {
-			p.snapshots.Behind(l, to)
-		}
-	})
-	return nil
 }

@@ -1,0 +1,67 @@
+package catchup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"time"
+
+	"dunlin/internal/engine/consensus"
+	"dunlin/internal/engine/journal"
+	"dunlin/internal/engine/peerrpc"
+	"dunlin/internal/engine/replica"
+)
+
+// How long a leader waits for another server to report what it has of a stream.
+const (
+	baseWait    = 5 * time.Second
+	baseTries   = 3
+	basePoll    = 20 * time.Millisecond // how often the server checks whether its files are ready
+	baseWaitMax = time.Minute           // after this, the server gets a full snapshot
+)
+
+var errSilentReplica = errors.New("it does not answer")
+
+// baseRequest asks a server what it already has of a stream, before it gets a snapshot.
+type baseRequest struct {
+	Stream journal.ID `json:"lacks"`
+}
+
+type baseResponse struct {
+	Has       *replica.Base `json:"has,omitempty"`       // nil: the server needs everything, or runs an earlier version
+	Preparing bool          `json:"preparing,omitempty"` // the leader has to ask again
+}
+
+// askBase asks a server what it has of a stream.
+func (c *Copier) askBase(ctx context.Context, id journal.ID, server consensus.Node) (*baseResponse, error) {
+	began := time.Now()
+	for tries := 0; tries < baseTries && ctx.Err() == nil; {
+		var answer *baseResponse
+		wait, cancel := context.WithTimeout(ctx, baseWait)
+		peerrpc.Ask(wait, c.net, []consensus.Node{server}, baseRequest{id}, func(_ consensus.Node, r *baseResponse) bool { answer = r; return true })
+		cancel()
+		switch {
+		case answer == nil:
+			tries++
+		case !answer.Preparing || time.Since(began) > baseWaitMax:
+			return answer, nil
+		}
+	}
+	return nil, cmp.Or(ctx.Err(), errSilentReplica)
+}
+
+// serveBase tells a stream's leader what this server has of the stream.
+func (c *Copier) serveBase(_ consensus.Node, q *baseRequest) (response baseResponse) {
+	s := c.find(q.Stream)
+	for until := time.Now().Add(baseWait / 2); s != nil; time.Sleep(basePoll) {
+		ready := false
+		err := s.Use(func(r *replica.Replica) error { response.Has, ready = r.Base(); return nil })
+		if ready || err != nil {
+			break
+		}
+		if time.Now().After(until) {
+			return baseResponse{Preparing: true}
+		}
+	}
+	return response
+}

@@ -1,0 +1,145 @@
+package catchup
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+
+	"dunlin/internal/engine/consensus"
+	"dunlin/internal/engine/journal"
+	"dunlin/internal/engine/peerrpc"
+	"dunlin/internal/engine/replica"
+)
+
+var errNoStream = errors.New("this server does not have the stream")
+
+// receive receives a stream's snapshot from another server.
+func (c *Copier) receive(ctx context.Context, body []byte, r io.ReadCloser) error {
+	if len(body) != 8 {
+		return peerrpc.ErrSection
+	}
+	id := journal.ID(binary.LittleEndian.Uint64(body))
+	s := c.find(id)
+	if s == nil {
+		return errNoStream
+	}
+	defer c.supersede(id, r)()
+	err := c.read(ctx, s, r)
+	if err != nil && ctx.Err() == nil {
+		c.net.Log.Warn(fmt.Sprintf("Stream %q could not be copied from the server that leads it; it is tried again: %v", s.Assignment().Config.Name, err))
+	}
+	return err
+}
+
+// incoming is a snapshot that is being received from another server.
+type incoming struct {
+	from io.Closer
+	over chan struct{}
+}
+
+// supersede aborts any snapshot of the stream that is still being received: its sender may be gone. Call end after the
+// new snapshot.
+func (c *Copier) supersede(id journal.ID, r io.Closer) (end func()) {
+	in := &incoming{r, make(chan struct{})}
+	c.mu.Lock()
+	before := c.receiving[id]
+	c.receiving[id] = in
+	c.mu.Unlock()
+	if before != nil {
+		before.from.Close()
+		<-before.over
+	}
+	return func() {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		if c.receiving[id] == in {
+			delete(c.receiving, id)
+		}
+		close(in.over)
+	}
+}
+
+func (c *Copier) read(ctx context.Context, s Stream, from io.Reader) error {
+	kind, body, err := peerrpc.ReadSection(from)
+	if err != nil {
+		return err
+	}
+	var base *replica.Base
+	if kind == peerrpc.SectionBase {
+		index, last, rest, ok := cutPair(body)
+		if !ok || len(rest) > 0 {
+			return peerrpc.ErrSection
+		}
+		base = &replica.Base{Index: index, Last: last}
+		if kind, body, err = peerrpc.ReadSection(from); err != nil {
+			return err
+		}
+	}
+	var into *replica.Copy
+	if err := s.Use(func(r *replica.Replica) (err error) { into, err = r.BeginCopy(base); return err }); err != nil {
+		return err
+	}
+	defer func() { _ = s.Use(func(r *replica.Replica) error { r.EndCopy(into); return nil }) }() // fails only at shutdown
+	defer into.Discard()
+	for ; ; kind, body, err = peerrpc.ReadSection(from) {
+		switch {
+		case err != nil:
+			return err
+		case kind == peerrpc.SectionMessages:
+			err = into.Add(body)
+		case kind == peerrpc.SectionGaps && base != nil:
+			err = into.Remove(body)
+		case kind == peerrpc.SectionEnd:
+			index, term, rest, ok := cutPair(body)
+			if !ok {
+				return peerrpc.ErrSection
+			}
+			return c.install(ctx, s, into, journal.Position{Index: index, Term: term}, rest)
+		default:
+			err = peerrpc.ErrSection
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+// install replaces the replica's data by a snapshot. In the meantime, the replica takes no part in the log.
+func (c *Copier) install(ctx context.Context, s Stream, into *replica.Copy, at journal.Position, rest []byte) error {
+	var l *consensus.Log
+	than := at
+	err := s.Use(func(r *replica.Replica) error {
+		l, _ = r.Log.(*consensus.Log)
+		if r.State() == replica.Offline { // its files are damaged, even if its log is complete
+			than = journal.Position{Index: math.MaxUint64, Term: math.MaxUint64}
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	if l != nil { // nil if the replica could not be opened
+		if needed, err := l.Suspend(ctx, than); !needed {
+			return err
+		}
+	}
+	err = s.Use(func(*replica.Replica) error { return into.Hold() })
+	if err == nil {
+		err = into.Install(at, rest)
+	}
+	if err != nil {
+		err = errors.Join(err, into.Discard()) // before the directory is opened
+	}
+	if err = errors.Join(err, s.Reopen()); err == nil {
+		what := "was copied from another server: here it was damaged, or lacked more than the journals keep"
+		if into.Partial() {
+			what = "was completed from another server: it lacked more than the journals keep"
+		}
+		a := s.Assignment()
+		c.net.Log.Info(fmt.Sprintf("Stream %q of account %q %s", a.Config.Name, a.Account, what))
+	}
+	return err
+}
