@@ -96,6 +96,8 @@ var (
 	// ErrFull refuses an entry because the disk or the journal is full. Entries that were already accepted are not
 	// affected, and those of kind Control are accepted for longer.
 	ErrFull = errors.New("no space left in the journal")
+	// ErrBusy refuses an entry for which TryAppend would have to wait.
+	ErrBusy = errors.New("the journal is busy")
 	// ErrClosed refuses an entry after Close.
 	ErrClosed = errors.New("the journal is closed")
 )
@@ -176,6 +178,7 @@ type Group struct {
 
 	next uint64 // guarded by queue.mu
 	term uint64 // same
+	turn bool   // same; AwaitRoom has returned, so the next entry is accepted even if others have filled the queue again
 
 	// Only the writer uses the following fields.
 	held    uint64      // number of the batch in which an entry had to wait
@@ -247,7 +250,7 @@ func (j *Journal) JoinEmpty(id ID, from Position, owner Owner, relaxed bool) (*G
 		return nil, err
 	}
 	g.appends.Store(true)
-	if _, err = g.append(new(Position), Control, nil); err != nil { // the last entry written counts, so nothing before or after it remains
+	if _, err = g.append(new(Position), Control, nil, true); err != nil { // the last entry written counts, so nothing before or after it remains
 		g.Leave()
 		return nil, err
 	}
@@ -285,32 +288,47 @@ func (e *entries) missing(applied uint64) error {
 // Propose queues a command, and returns its future position. The body must not be modified until Committed returns it.
 // If a lot is waiting to be written, Propose waits, too.
 func (g *Group) Propose(kind Kind, body []byte) (Position, error) {
-	return g.append(nil, kind, body)
+	return g.append(nil, kind, body, true)
 }
 
 // Append queues an entry whose position was decided by another log. It may replace an existing entry, and all after it.
 func (g *Group) Append(at Position, kind Kind, body []byte) error {
 	g.appends.Store(true)
-	_, err := g.append(&at, kind, body)
+	_, err := g.append(&at, kind, body, true)
 	return err
 }
 
+// TryAppend is Append for a caller that must not wait. After ErrBusy, AwaitRoom tells when to try again.
+func (g *Group) TryAppend(at Position, kind Kind, body []byte) error {
+	g.appends.Store(true)
+	_, err := g.append(&at, kind, body, false)
+	return err
+}
+
+// AwaitRoom returns when an entry of a size is likely to be accepted, or to be refused for another reason than ErrBusy.
+func (g *Group) AwaitRoom(kind Kind, size int) {
+	j := g.j
+	j.queue.mu.Lock()
+	defer j.queue.mu.Unlock()
+	g.turn = j.admit(kind, j.o.cost(size), true, false) == nil
+}
+
 // append queues an entry at a position, or at the next one.
-func (g *Group) append(to *Position, kind Kind, body []byte) (at Position, err error) {
+func (g *Group) append(to *Position, kind Kind, body []byte, wait bool) (at Position, err error) {
 	if kind == 0 || kind > kindUserMax || len(body) > BodyMax {
 		return at, fmt.Errorf("an entry of kind %d with %d bytes: the journal takes kinds 1 to %d and %d bytes", kind, len(body), kindUserMax, BodyMax)
 	}
 	j, q := g.j, &g.j.queue
 	cost := j.o.cost(len(body))
 	q.mu.Lock()
-	if err := j.admit(kind, cost); err != nil {
+	if err := j.admit(kind, cost, wait, g.turn); err != nil {
 		q.mu.Unlock()
 		return at, err
 	}
 	if at = (Position{g.next, g.term}); to != nil {
 		at = *to
 	}
-	g.next, g.term = at.Index+1, at.Term
+	g.next, g.term, g.turn = at.Index+1, at.Term, false
 	q.entries = append(q.entries, entry{group: g, index: at.Index, term: at.Term, kind: kind, body: body})
 	q.bytes += cost
 	j.wakeWriter()
@@ -327,8 +345,9 @@ func (j *Journal) wakeWriter() {
 	}
 }
 
-// admit waits until there is space for an entry, or refuses it. The caller holds queue.mu.
-func (j *Journal) admit(kind Kind, cost int64) error {
+// admit waits until there is space for an entry, or refuses it. Without wait, it returns ErrBusy instead of waiting. An
+// entry that has waited for its turn does not count against Waiting again. The caller holds queue.mu.
+func (j *Journal) admit(kind Kind, cost int64, wait, turn bool) error {
 	q := &j.queue
 	for {
 		size := q.bytes + cost
@@ -340,7 +359,7 @@ func (j *Journal) admit(kind Kind, cost int64) error {
 		switch {
 		case q.closed != nil:
 			return q.closed
-		case q.bytes >= j.o.Waiting:
+		case q.bytes >= j.o.Waiting && !turn:
 		case size <= room && !long:
 			return nil
 		case (q.full || long) && !q.released:
@@ -349,6 +368,9 @@ func (j *Journal) admit(kind Kind, cost int64) error {
 			q.demand = max(q.demand, size)
 		}
 		j.wakeWriter()
+		if !wait {
+			return ErrBusy
+		}
 		q.room.Wait()
 	}
 }
