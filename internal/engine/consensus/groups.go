@@ -32,6 +32,8 @@ type Options struct {
 	// Send sends a message to another server, given by its number. It must not wait. If it returns false, the message
 	// is lost, as on any network.
 	Send func(to Node, frame []byte) bool
+	// UnappliedMax is how many bytes may wait to be synced or applied before followers accept no more; 0: 256 MiB.
+	UnappliedMax int64
 }
 
 // Groups runs the Raft groups of one server: it provides them with a clock, a disk and a network.
@@ -47,6 +49,8 @@ type Groups struct {
 	full   atomic.Bool                   // the journal refuses messages
 	unfit  atomic.Pointer[map[Node]bool] // see SetUnfit
 	budget Budget
+
+	unapplied atomic.Int64 // the sum of all replicas: see Unapplied
 }
 
 // New starts the clock.
@@ -108,7 +112,7 @@ func (gs *Groups) Receive(frame []byte) error {
 			if from := Node(m.GetFrom()); l.group.members.Has(from) {
 				l.heard[from] = heard{time.Now(), frame[frameHead-1]&flagFull != 0, frame[frameHead-1]&flagUnfit != 0}
 			}
-			if len(l.backlog) > 0 && len(m.GetEntries()) > 0 {
+			if m.GetType() == pb.MsgApp && len(m.GetEntries()) > 0 && !l.hasRoom(len(frame)) {
 				return Effects{}, nil // the leader will send them again
 			}
 			return l.group.Receive(m)
@@ -165,6 +169,10 @@ type Log struct {
 	suspended  bool
 	ownerUnfit bool // see SetUnfit
 
+	unapplied  *Unapplied
+	awaitsRoom bool // a goroutine will flush the backlog when the journal is less busy
+	outOfSpace bool // the backlog waits because the journal is full
+
 	// Effects that are waiting for the disk, oldest first.
 	queue struct {
 		sync.Mutex
@@ -195,6 +203,7 @@ func (gs *Groups) Open(id journal.ID, saved Saved, owner Owner) (*Log, error) {
 		join, fresh = gs.o.Journal.JoinEmpty, true
 	}
 	l.Locate(saved.Servers)
+	l.countUnapplied()
 	var err error
 	if l.journal, err = join(id, saved.Applied, (*synced)(l), false); err != nil {
 		return nil, err
@@ -205,7 +214,7 @@ func (gs *Groups) Open(id journal.ID, saved Saved, owner Owner) (*Log, error) {
 		return nil, err
 	}
 	l.reads.brought = saved.Applied.Index
-	l.stopped, l.suspended, l.kept, l.asleep, l.backlog = false, false, kept{}, false, nil
+	l.stopped, l.suspended, l.kept, l.asleep, l.backlog, l.outOfSpace = false, false, kept{}, false, nil, false
 	gs.mu.Lock()
 	gs.byID[id] = l
 	gs.awake[l] = true
@@ -271,6 +280,7 @@ func (l *Log) do(e Effects, err error) {
 		e, err = e.Applied()
 	}
 	l.stopped = true
+	l.abandonWrites()
 	l.noReads()
 	l.release()
 	if !errors.Is(err, journal.ErrClosed) { // otherwise the server is shutting down
@@ -308,6 +318,9 @@ func (l *Log) Propose(body []byte, kind journal.Kind) (at journal.Position, err 
 	defer l.mu.Unlock()
 	if l.stopped {
 		return at, ErrNotLeader
+	}
+	if len(body) > CommandMax {
+		return at, ErrTooLarge
 	}
 	if kind == journal.Publish {
 		if err := l.refusing(); err != nil {
@@ -361,6 +374,7 @@ func (l *Log) Leave() {
 func (l *Log) stop() {
 	l.mu.Lock()
 	l.stopped = true
+	l.abandonWrites()
 	l.noReads()
 	l.group.log.tail.release()
 	l.mu.Unlock()

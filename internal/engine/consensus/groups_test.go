@@ -22,6 +22,9 @@ type cluster struct {
 	nodes map[Node]*node
 	total map[Node]int64 // size of a server's journal; 8 MiB by default
 	delay time.Duration  // of every frame
+
+	unappliedMax int64
+	wrap         func(*disk.Mem) disk.FS // optional; gives the journal another disk
 }
 
 // node is one of them, and the owner of its log. It records the commands it gets.
@@ -52,15 +55,19 @@ func (c *cluster) start(self Node, fs *disk.Mem) { c.boot(self, fs).join(self) }
 func (c *cluster) boot(self Node, fs *disk.Mem) *node {
 	n := &node{c: c, self: self, fs: fs, tasks: task.NewGroup("test"), inbox: make(chan []byte, 1000)}
 	var err error
-	n.journal, _, err = journal.Open(journal.Options{FS: fs, Dir: "journal", Tasks: n.tasks, FileSize: 1 << 20, Total: cmp.Or(c.total[self], 8<<20), Batch: 64 << 10, Part: 16 << 10})
+	journalFS := disk.FS(fs)
+	if c.wrap != nil {
+		journalFS = c.wrap(fs)
+	}
+	n.journal, _, err = journal.Open(journal.Options{FS: journalFS, Dir: "journal", Tasks: n.tasks, FileSize: 1 << 20, Total: cmp.Or(c.total[self], 8<<20), Batch: 64 << 10, Part: 16 << 10})
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	votes, err := OpenVotes(fs, "journal", n.journal)
+	votes, err := OpenVotes(journalFS, "journal", n.journal)
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	n.groups = New(Options{Journal: n.journal, Votes: votes, Tasks: n.tasks, Log: slog.New(slog.DiscardHandler), Send: c.send})
+	n.groups = New(Options{Journal: n.journal, Votes: votes, Tasks: n.tasks, Log: slog.New(slog.DiscardHandler), Send: c.send, UnappliedMax: c.unappliedMax})
 	c.mu.Lock()
 	c.nodes[self] = n
 	c.mu.Unlock()

@@ -11,6 +11,7 @@ import (
 // pending is a write on its way to the disk.
 type pending struct {
 	last   journal.Position // of its entries; zero if it has none
+	bytes  int64            // the memory of its entries, for as long as it counts as unapplied
 	synced bool
 	then   func() (Effects, error)
 }
@@ -25,6 +26,10 @@ func (l *Log) store(e *Effects) error {
 	if n := len(e.Append); n > 0 {
 		p.last = e.Append[n-1].At
 	}
+	for i := range e.Append {
+		p.bytes += int64(len(e.Append[i].Body)) + entryOverhead
+	}
+	l.unapplied.add(p.bytes)
 	nothing := e.Vote == nil && len(e.Append) == 0 // only waits for earlier writes
 	p.synced = nothing
 	l.queue.Lock()
@@ -45,22 +50,54 @@ type unwritten struct {
 	entries []Entry
 }
 
-// flush passes writes to the journal, in order. If the journal has no space left, not even in its reserve, they wait
-// for a later tick.
+// flush passes writes to the journal, in order. Entries never wait for the journal here: the caller may be the reader
+// of a connection, or the clock of all groups. If the journal has no space left, not even in its reserve, they stay in
+// the backlog until a later tick.
 func (l *Log) flush() error {
+	if l.awaitsRoom {
+		return nil
+	}
 	for i := range l.backlog {
-		err := l.write(&l.backlog[i])
-		if errors.Is(err, journal.ErrFull) {
-			l.backlog = slices.Delete(l.backlog, 0, i)
-			return nil
-		}
-		if err != nil {
+		switch err := l.write(&l.backlog[i]); {
+		case err == nil:
+			continue
+		case errors.Is(err, journal.ErrBusy):
+			l.flushLater(1 + len(l.backlog[i].entries[0].Body))
+		case errors.Is(err, journal.ErrFull):
+			l.outOfSpace = true
+		default:
 			return err
 		}
+		l.backlog = slices.Delete(l.backlog, 0, i)
+		return nil
 	}
 	clear(l.backlog)
-	l.backlog = l.backlog[:0]
+	l.backlog, l.outOfSpace = l.backlog[:0], false
 	return nil
+}
+
+// flushLater calls flush as soon as the journal has room for an entry of a size. The caller holds the lock.
+func (l *Log) flushLater(size int) {
+	group := l.journal
+	l.awaitsRoom = l.groups.o.Tasks.Go("consensus backlog", func(context.Context) {
+		group.AwaitRoom(journal.Control, size)
+		l.mu.Lock()
+		l.awaitsRoom = false
+		l.mu.Unlock()
+		l.step(func() (Effects, error) { return Effects{}, l.flush() })
+	})
+}
+
+// abandonWrites stops counting the writes of a log that has stopped: the journal may never report them. The caller
+// holds the lock.
+func (l *Log) abandonWrites() {
+	l.queue.Lock()
+	defer l.queue.Unlock()
+	for _, w := range l.queue.writes {
+		l.unapplied.add(-w.bytes)
+		w.bytes = 0
+	}
+	l.backlog = nil
 }
 
 func (l *Log) write(w *unwritten) error {
@@ -76,7 +113,7 @@ func (l *Log) write(w *unwritten) error {
 		w.vote = nil
 	}
 	for len(w.entries) > 0 {
-		if err := l.journal.Append(w.entries[0].At, journal.Control, diskBody(&w.entries[0])); err != nil {
+		if err := l.journal.TryAppend(w.entries[0].At, journal.Control, diskBody(&w.entries[0])); err != nil {
 			return err
 		}
 		w.entries = w.entries[1:]
@@ -121,6 +158,8 @@ func (l *Log) finish(which func(*pending) bool) {
 		if then := q.writes[0].then; then != nil {
 			q.ready = append(q.ready, then)
 		}
+		l.unapplied.add(-q.writes[0].bytes)
+		q.writes[0] = nil // otherwise its entries would stay in memory
 		q.writes = q.writes[1:]
 	}
 	if len(q.ready) > 0 && !q.active {

@@ -29,7 +29,7 @@ func (e *Engine) joinCluster() error {
 	if err != nil {
 		return err
 	}
-	n := peerrpc.New(peerrpc.Options{Members: e.o.Members, Self: m.Node(), Name: e.o.Server, Journal: e.journal, Votes: votes, Tasks: e.tasks, Log: e.log, NameOf: m.NameOf})
+	n := peerrpc.New(peerrpc.Options{Members: e.o.Members, Self: m.Node(), Name: e.o.Server, Journal: e.journal, Votes: votes, Tasks: e.tasks, Log: e.log, NameOf: m.NameOf, UnappliedMax: e.o.UnappliedMax})
 	e.member = m
 	e.env.Join(n, m)
 	e.api.Join(m)

@@ -54,10 +54,11 @@ type Options struct {
 	Limits quota.Limits
 	// Members is set in a cluster.
 	Members *peerrpc.Members
-	// Journal, SegmentBytes and RemoveMsgs override the usual sizes.
+	// Journal, SegmentBytes, RemoveMsgs and UnappliedMax override the usual sizes.
 	Journal      journal.Options
 	SegmentBytes int
 	RemoveMsgs   uint64 // the most messages that one command removes
+	UnappliedMax int64  // bytes that may wait to be synced or applied before followers accept no more
 	Files        int64  // how many files streams may have open before idle ones soon close theirs; 0: a quarter of the process's limit
 }
 

@@ -98,7 +98,10 @@ func (bs *batching) addAtomic(w *batch, subject []byte, m *wire.Msg) bool {
 	if bs.due == 0 && bs.open.Len() > 0 {
 		bs.due = now + int64(limits.Timeout)
 	}
-	if whole := a.Whole; whole != nil {
+	if whole := a.Whole; whole != nil && len(w.command)+len(whole.Messages) > p.commandLimit() {
+		a.Refused = jsapi.ErrStreamTooManyRequests // it would fit into a command of its own
+		whole.Free()
+	} else if whole != nil {
 		before := len(w.command)
 		w.command = stream.AddTogether(w.command, whole.Messages)
 		in.held += int64(len(w.command) - before)
@@ -109,16 +112,19 @@ func (bs *batching) addAtomic(w *batch, subject []byte, m *wire.Msg) bool {
 		whole.Free()
 		return true
 	}
-	if len(in.text) > inputBytesMax {
-		return true
-	}
-	if len(m.Reply) > 0 {
-		bs.notes = append(bs.notes, batchNote{reply: in.put(m.Reply), err: a.Refused})
-	}
-	if a.Abandoned != "" {
+	bs.respond(m.Reply, a.Refused)
+	if a.Abandoned != "" && len(in.text) <= inputBytesMax {
 		bs.notes = append(bs.notes, batchNote{id: in.put(member.ID), abandoned: a.Abandoned})
 	}
 	return true
+}
+
+// respond makes the loop answer a message that is not part of a command: with an error, or with an empty response if
+// err is nil. The caller holds the inbox's lock.
+func (bs *batching) respond(reply []byte, err *jsapi.Error) {
+	if in := &bs.p.inbox; len(reply) > 0 && len(in.text) <= inputBytesMax {
+		bs.notes = append(bs.notes, batchNote{reply: in.put(reply), err: err})
+	}
 }
 
 // answer publishes the collected notes, and abandons expired batches. It runs in the loop.

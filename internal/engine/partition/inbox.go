@@ -3,6 +3,7 @@ package partition
 import (
 	"bytes"
 	"context"
+	"math"
 	"sync"
 	"time"
 
@@ -47,6 +48,15 @@ const pooledBatchMax = 4 << 20
 // commandBytesMax is the size at which a command takes no more messages, so that even the largest one still fits the
 // log.
 const commandBytesMax = journal.BodyMax / 2
+
+// commandLimit is the size that a command with messages must not exceed, apart from a few bytes of lengths. Without
+// replicas, the log decides.
+func (p *Partition) commandLimit() int {
+	if p.Replicated() {
+		return consensus.CommandMax - 1<<10
+	}
+	return math.MaxInt
+}
 
 func newBatch() *batch {
 	b := batches.Get().(*batch)
@@ -119,6 +129,7 @@ type inbox struct {
 	copies          sourcing.Queue // messages of other streams
 	ops             []op
 	commits         []commit
+	unapplied       consensus.Unapplied  // the memory of commits, including those that the loop has taken
 	term            *uint64              // the term in which this server leads, or 0; nil: unchanged
 	failed          error                // the log's error
 	known           map[string]*Consumer // the consumers that accept inputs, by name
@@ -205,10 +216,15 @@ func (in *inbox) Deliver(run []wire.Msg, sub *sublist.Sub, b *sublist.Batch) int
 	if in.closed {
 		return 0
 	}
-	w, fast := in.currentBatch(), fastRun{}
+	w, fast, limit := in.currentBatch(), fastRun{}, p.commandLimit()
 	for i := range run {
 		m := &run[i]
-		if in.held > o.BufferedBytes || len(w.command) > commandBytesMax || int(w.n) >= o.BufferedMsgs {
+		size := len(m.Subject) + len(m.Body)
+		if size > limit-commandHead {
+			p.batching.respond(m.Reply, jsapi.ErrStreamMessageExceedsMaximum)
+			continue
+		}
+		if in.held > o.BufferedBytes || len(w.command) > min(commandBytesMax, limit-size) || int(w.n) >= o.BufferedMsgs {
 			if len(m.Reply) > 0 && len(w.refused) < o.BufferedMsgs {
 				w.refused = append(w.refused, w.addReply(0, m.Reply))
 			}
@@ -403,8 +419,12 @@ func (in *inbox) takeTerm() *uint64 {
 func (in *inbox) Committed(at journal.Position, body []byte) {
 	in.mu.Lock()
 	in.commits = append(in.commits, commit{at: at, body: body})
+	in.unapplied.Queue(body)
 	in.wake()
 }
+
+// Unapplied implements consensus.Queuer.
+func (in *inbox) Unapplied() *consensus.Unapplied { return &in.unapplied }
 
 // Members implements replica.Owner.
 func (in *inbox) Members(at journal.Position, m consensus.Members) {

@@ -81,6 +81,7 @@ func (lp *loop) collect() bool {
 	p := lp.p
 	in, w := &p.inbox, &lp.work
 	w.commits, in.commits = in.commits, w.commits[:0]
+	in.unapplied.Take()
 	w.inputs, in.inputs = in.inputs, w.inputs[:0]
 	w.text, in.text = in.text, w.text[:0]
 	w.notes, p.batching.notes, w.batchDeadline = p.batching.notes, w.notes[:0], p.batching.due
