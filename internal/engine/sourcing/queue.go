@@ -11,6 +11,10 @@ import (
 // queueBytes limits a queue. Flow control keeps it far below that.
 const queueBytes = 64 << 20
 
+// commandBytesMax is the size at which a command takes no more messages. Only a single message can make one larger, so
+// the log accepts every command whose messages it would accept one by one.
+const commandBytesMax = 4 << 20
+
 // Queue holds the messages that have arrived for the sources of one target. It has no lock: the host adds to one queue
 // while it processes another.
 type Queue struct {
@@ -70,6 +74,9 @@ func (q *Queue) Take(now int64) {
 	}
 	for i := range q.messages {
 		m := &q.messages[i]
+		if len(command)+m.body-m.from > commandBytesMax {
+			propose()
+		}
 		if m.of.sub != m.sub {
 			continue // sent by an earlier consumer
 		}

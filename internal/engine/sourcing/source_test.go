@@ -299,3 +299,19 @@ func TestForeignConsumer(t *testing.T) {
 		}
 	})
 }
+
+// TestLargeMessagesAreNotProposedTogether: together, they might be more than the log accepts.
+func TestLargeMessagesAreNotProposedTogether(t *testing.T) {
+	play(t, jsapi.StreamSource{Name: "O"}, func(b *bench) {
+		var r sublist.Result
+		b.other.Account().Subs.Match([]byte(b.accept()), &r)
+		run := make([]wire.Msg, 3)
+		for i := range run {
+			run[i].Compose(nil, []byte("o"), fmt.Appendf(nil, "$JS.ACK.O.c.1.%d.%[1]d.7.0", i+1), nil, make([]byte, 5<<20))
+		}
+		r.Plain[0].Sink.Deliver(run, r.Plain[0], new(sublist.Batch))
+		if b.turn(); len(b.proposed) != len(run) {
+			t.Errorf("%d messages are proposed in %d commands", len(run), len(b.proposed))
+		}
+	})
+}
