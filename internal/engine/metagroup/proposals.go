@@ -11,6 +11,7 @@ import (
 
 	"dunlin/internal/base/task"
 	"dunlin/internal/core/meta"
+	"dunlin/internal/engine/consensus"
 	"dunlin/internal/engine/journal"
 	"dunlin/internal/engine/peerrpc"
 	"dunlin/internal/proto/jsapi"
@@ -34,6 +35,9 @@ func (g *Group) Propose(ctx context.Context, cmd *meta.Command) error {
 	body, err := json.Marshal(cmd)
 	if err != nil {
 		return err
+	}
+	if len(body) > consensus.CommandMax { // no leader would accept it
+		return consensus.ErrTooLarge
 	}
 	done := make(chan error, 1)
 	g.mu.Lock()

@@ -3,6 +3,7 @@ package replication
 import (
 	"context"
 	"encoding/binary"
+	"fmt"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -44,6 +45,8 @@ type Link struct {
 	heard    atomic.Int64          // when something arrived last
 	busy     atomic.Bool           // the reader is in Options.Receive
 	gone     atomic.Bool           // the other server is: see Net.Gone
+
+	oversized atomic.Bool // a frame above FrameMax has been logged
 
 	parts parts // for the reader
 
@@ -94,6 +97,9 @@ func (l *Link) ended() bool {
 
 func (l *Link) send(id uint64, frame []byte) bool {
 	if len(frame) > FrameMax {
+		if !l.oversized.Swap(true) {
+			l.net.o.Log.Error(fmt.Sprintf("Dropping a frame of %d bytes for another server: the limit is %d", len(frame), FrameMax))
+		}
 		return false
 	}
 	l.mu.Lock()
