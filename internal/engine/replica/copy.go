@@ -269,7 +269,7 @@ func (c *Copy) install(at journal.Position, rest []byte) error {
 	if flags&restCounts != 0 {
 		msgs, bytes = r.Uint(), r.Uint()
 		for erased := packed.NewReader(r.Bytes()); erased.Len() > 0; {
-			if _, err := c.store.Erase(erased.Uint()); err != nil {
+			if err := c.store.EraseRemoved(erased.Uint()); err != nil { // the gaps have included it
 				return err
 			}
 		}
@@ -327,9 +327,16 @@ func (r *Replica) Reopen() error {
 		}
 	}
 	r.become(Opening, nil)
-	log := r.Log
-	*r = Replica{o: r.o, host: r.host, Log: log}
-	return r.begin()
+	before := r.applied.Index
+	*r = Replica{o: r.o, host: r.host, Log: r.Log}
+	if err := r.begin(); err != nil {
+		return err
+	}
+	if !r.wiped.knows(before) || len(r.wiped.since(before)) > 0 { // the copy has skipped commands that erase
+		r.erasing = append(r.erasing, erasing{index: r.applied.Index, unknown: true})
+	}
+	r.EraseOn()
+	return nil
 }
 
 // writeFiles writes a stream in memory to its folder, from which it is opened when several servers share its log.

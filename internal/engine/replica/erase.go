@@ -22,10 +22,15 @@ type erasing struct {
 	rounds int  // how many checkpoints were written for it
 	inLog  bool // it has left the stream's files, and the log is being changed
 	done   func(*jsapi.Error)
+	// unknown stands for the messages that were erased while the replica was away. Any in its log may be one of them.
+	unknown bool
 }
 
 // is reports whether this may be a message with that body.
 func (e *erasing) is(body []byte) bool {
+	if e.unknown {
+		return true
+	}
 	if e.body != nil {
 		return bytes.Equal(e.body, body)
 	}

@@ -66,6 +66,28 @@ func (s *Store) Erase(seq uint64) (ok bool, err error) {
 	if g == nil || err != nil {
 		return false, err
 	}
+	s.overwrite(g, i)
+	return true, s.remove(g, i)
+}
+
+// EraseRemoved is Erase for a message that may have been removed already, but is still in its segment.
+func (s *Store) EraseRemoved(seq uint64) error {
+	at := s.segmentOf(seq)
+	if ok, err := s.Erase(seq); ok || err != nil || at < 0 {
+		return err
+	}
+	g := s.segments[at]
+	if err := s.load(g); err != nil {
+		return err
+	}
+	if i := g.at(seq); i < g.n && g.seq(i) == seq {
+		s.overwrite(g, i)
+	}
+	return nil
+}
+
+// overwrite overwrites the record of an entry, or leaves that to the next checkpoint.
+func (s *Store) overwrite(g *segment, i int) {
 	at, size := g.span(i)
 	switch {
 	case at >= g.wrote:
@@ -75,7 +97,6 @@ func (s *Store) Erase(seq uint64) (ok bool, err error) {
 	default:
 		s.erasures = append(s.erasures, erasure{g.number, at, size})
 	}
-	return true, s.remove(g, i)
 }
 
 // Erasing reports whether a file still contains something that was erased, so that more checkpoints are needed.

@@ -1,0 +1,93 @@
+package catchup_test
+
+import (
+	"bytes"
+	"fmt"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"dunlin/internal/base/disk"
+	"dunlin/internal/core/stream"
+	"dunlin/internal/engine/consensus"
+	"dunlin/internal/testkit/streamtest"
+)
+
+// lagging is a cluster with a stream S, one of whose followers is down.
+type lagging struct {
+	*streamtest.Cluster
+	leader, away consensus.Node
+	disk         *disk.Mem // of the follower
+	published    int
+}
+
+// newLagging publishes some messages before the follower goes down.
+func newLagging(t *testing.T, messages int, change ...func(*streamtest.Cluster)) *lagging {
+	c := &lagging{Cluster: streamtest.NewCluster(t, append(change, streamtest.WithSmallJournal)...)}
+	c.Create(`{"name":"S","subjects":["s.*"],"num_replicas":3}`)
+	c.publish(messages)
+	time.Sleep(2 * time.Minute) // until there are checkpoints
+	_, c.leader = c.Expect("$JS.API.STREAM.INFO.S", "", `"state"`)
+	c.away = 1 + c.leader%3
+	c.disk = c.Kill(c.away)
+	return c
+}
+
+const messageBytes = 10_000
+
+func (c *lagging) publish(n int) {
+	c.T.Helper()
+	for range n {
+		c.published++
+		body := fmt.Sprintf("message %d.%s", c.published, strings.Repeat("x", messageBytes))
+		c.Expect(fmt.Sprint("s.", c.published%7), body, fmt.Sprintf(`"seq":%d`, c.published))
+	}
+}
+
+// expectEqualReplicas compares the messages of all running servers.
+func (c *lagging) expectEqualReplicas() {
+	c.T.Helper()
+	lists := map[string][]consensus.Node{}
+	for self, s := range c.All() {
+		var list strings.Builder
+		_, last, err := s.Engine.Partition("A", "S").Scan(0, func(m *stream.Message) bool {
+			fmt.Fprintf(&list, "%d %s %.14s\n", m.Seq, m.Subject, m.Body)
+			return true
+		})
+		if err != nil || last != uint64(c.published) {
+			c.T.Fatalf("server %d has messages up to %d of %d: %v", self, last, c.published, err)
+		}
+		lists[list.String()] = append(lists[list.String()], self)
+	}
+	if len(lists) != 1 {
+		c.T.Errorf("the replicas have %d different lists of messages", len(lists))
+	}
+}
+
+// expectErased checks that no file of the follower, including its journal, contains a message.
+func (c *lagging) expectErased(seq int) {
+	c.T.Helper()
+	streamtest.EachFile(c.T, c.All()[c.away].FS, "js", func(name string, content []byte) {
+		if bytes.Contains(content, fmt.Appendf(nil, "message %d.", seq)) {
+			c.T.Errorf("%s contains the erased message %d", name, seq)
+		}
+	})
+}
+
+// TestErasedWhileAway: the follower has the message in its journal, and in a segment that it keeps.
+func TestErasedWhileAway(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newLagging(t, 4)
+		c.Expect("$JS.API.STREAM.MSG.DELETE.S", `{"seq":3}`, `"success":true`)
+		c.publish(500)
+		time.Sleep(10 * time.Second)
+		c.Start(c.away, c.disk)
+		time.Sleep(10 * time.Second)
+		if c.IncrementalSnapshots.Load() == 0 {
+			t.Fatal("the follower got no snapshot of what it lacked")
+		}
+		c.expectEqualReplicas()
+		c.expectErased(3)
+	})
+}
