@@ -30,6 +30,7 @@ type baseRequest struct {
 type baseResponse struct {
 	Has       *replica.Base `json:"has,omitempty"`       // nil: the server needs everything, or runs an earlier version
 	Preparing bool          `json:"preparing,omitempty"` // the leader has to ask again
+	Resumes   bool          `json:"resumes,omitempty"`   // the server knows SectionSince
 }
 
 // askBase asks a server what it has of a stream.
@@ -50,9 +51,11 @@ func (c *Copier) askBase(ctx context.Context, id journal.ID, server consensus.No
 	return nil, cmp.Or(ctx.Err(), errSilentReplica)
 }
 
-// serveBase tells a stream's leader what this server has of the stream.
-func (c *Copier) serveBase(_ consensus.Node, q *baseRequest) (response baseResponse) {
-	s := c.find(q.Stream)
+// serveBase tells a stream's leader what this server has of the stream. That includes what has arrived of an earlier
+// snapshot, whose sender has evidently given up or been replaced.
+func (c *Copier) serveBase(_ consensus.Node, q *baseRequest) baseResponse {
+	c.abort(q.Stream)
+	s, response := c.find(q.Stream), baseResponse{Resumes: true}
 	for until := time.Now().Add(baseWait / 2); s != nil; time.Sleep(basePoll) {
 		ready := false
 		err := s.Use(func(r *replica.Replica) error { response.Has, ready = r.Base(); return nil })

@@ -40,6 +40,15 @@ type incoming struct {
 	over chan struct{}
 }
 
+// abort interrupts the snapshot of a stream that is being received, if there is one. It does not wait.
+func (c *Copier) abort(id journal.ID) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if in := c.receiving[id]; in != nil {
+		in.from.Close()
+	}
+}
+
 // supersede aborts any snapshot of the stream that is still being received: its sender may be gone. Call end after the
 // new snapshot.
 func (c *Copier) supersede(id journal.ID, r io.Closer) (end func()) {
@@ -62,49 +71,45 @@ func (c *Copier) supersede(id journal.ID, r io.Closer) (end func()) {
 	}
 }
 
+// read collects the sections of a snapshot, and installs it. If the transfer is interrupted, the replica keeps what has
+// arrived.
 func (c *Copier) read(ctx context.Context, s Stream, from io.Reader) error {
 	kind, body, err := peerrpc.ReadSection(from)
-	if err != nil {
-		return err
-	}
 	var base *replica.Base
-	if kind == peerrpc.SectionBase {
-		index, last, rest, ok := cutPair(body)
-		if !ok || len(rest) > 0 {
-			return peerrpc.ErrSection
-		}
-		base = &replica.Base{Index: index, Last: last}
-		if kind, body, err = peerrpc.ReadSection(from); err != nil {
-			return err
-		}
+	var since uint64
+	switch {
+	case err != nil:
+		return err
+	case kind == peerrpc.SectionBase && len(body) == 16:
+		base = new(replica.Base)
+		base.Index, base.Last, _, _ = cutPair(body)
+		kind, body, err = peerrpc.ReadSection(from)
+	case kind == peerrpc.SectionSince && len(body) == 8:
+		since = binary.LittleEndian.Uint64(body)
+		kind, body, err = peerrpc.ReadSection(from)
 	}
 	var into *replica.Copy
-	if err := s.Use(func(r *replica.Replica) (err error) { into, err = r.BeginCopy(base); return err }); err != nil {
+	if err := s.Use(func(r *replica.Replica) (err error) { into, err = r.BeginCopy(base, since); return err }); err != nil {
 		return err
 	}
 	defer func() { _ = s.Use(func(r *replica.Replica) error { r.EndCopy(into); return nil }) }() // fails only at shutdown
-	defer into.Discard()
-	for ; ; kind, body, err = peerrpc.ReadSection(from) {
+	for ; err == nil; kind, body, err = peerrpc.ReadSection(from) {
 		switch {
-		case err != nil:
-			return err
 		case kind == peerrpc.SectionMessages:
 			err = into.Add(body)
 		case kind == peerrpc.SectionGaps && base != nil:
 			err = into.Remove(body)
-		case kind == peerrpc.SectionEnd:
-			index, term, rest, ok := cutPair(body)
-			if !ok {
-				return peerrpc.ErrSection
-			}
+		case kind == peerrpc.SectionEnd && len(body) >= 16:
+			index, term, rest, _ := cutPair(body)
 			return c.install(ctx, s, into, journal.Position{Index: index, Term: term}, rest)
 		default:
 			err = peerrpc.ErrSection
 		}
 		if err != nil {
-			return err
+			return errors.Join(err, into.Discard())
 		}
 	}
+	return err
 }
 
 // install replaces the replica's data by a snapshot. In the meantime, the replica takes no part in the log.
@@ -122,8 +127,10 @@ func (c *Copier) install(ctx context.Context, s Stream, into *replica.Copy, at j
 		return err
 	}
 	if l != nil { // nil if the replica could not be opened
-		if needed, err := l.Suspend(ctx, than); !needed {
+		if needed, err := l.Suspend(ctx, than); ctx.Err() != nil && !needed {
 			return err
+		} else if !needed {
+			return errors.Join(err, into.Discard())
 		}
 	}
 	err = s.Use(func(*replica.Replica) error { return into.Hold() })

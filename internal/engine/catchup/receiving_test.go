@@ -3,7 +3,9 @@ package catchup_test
 import (
 	"bytes"
 	"fmt"
+	"math"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -91,3 +93,86 @@ func TestErasedWhileAway(t *testing.T) {
 		c.expectErased(3)
 	})
 }
+
+// countSent counts the bytes of snapshots that reach the follower. Once there are limit of them, it sets blocked.
+// While that is set, snapshots are lost.
+func (c *lagging) countSent(limit int) (sent *atomic.Int64, blocked *atomic.Bool) {
+	sent, blocked = new(atomic.Int64), new(atomic.Bool)
+	c.Mu.Lock()
+	defer c.Mu.Unlock()
+	c.Drop = func(to consensus.Node, frame []byte) bool {
+		if to != c.away || frame[0] != frameSnapshot {
+			return false
+		}
+		if blocked.Load() {
+			return true
+		}
+		if sent.Add(int64(len(frame))) >= int64(limit) {
+			blocked.Store(true)
+			limit = math.MaxInt
+		}
+		return false
+	}
+	return sent, blocked
+}
+
+const frameSnapshot = 5
+
+// TestSnapshotResumes interrupts a snapshot after three quarters, and changes the stream before it continues.
+func TestSnapshotResumes(t *testing.T) {
+	interruptions := map[string]func(*lagging){
+		"connection lost": func(*lagging) { time.Sleep(time.Minute) },
+		"sender dies": func(c *lagging) {
+			fs := c.Kill(c.leader)
+			time.Sleep(3 * time.Second)
+			c.Start(c.leader, fs)
+		},
+		"leader changes": func(c *lagging) {
+			c.Expect("$JS.API.STREAM.LEADER.STEPDOWN.S", "", `"success":true`)
+		},
+	}
+	for name, interrupt := range interruptions {
+		for _, had := range []int{0, 20} {
+			t.Run(fmt.Sprintf("%s, had %d", name, had), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) { testResume(t, had, interrupt) })
+			})
+		}
+	}
+}
+
+func testResume(t *testing.T, had int, interrupt func(*lagging)) {
+	const missed = 600
+	c := newLagging(t, had)
+	c.publish(missed)
+	for n := 0; had == 0 && n <= erasuresRemembered; n++ { // erasures before a full copy are of no concern to it
+		c.Expect("s.0", "short", `"seq"`)
+		c.published++
+		c.Expect("$JS.API.STREAM.MSG.DELETE.S", fmt.Sprintf(`{"seq":%d}`, c.published), `"success":true`)
+	}
+	time.Sleep(10 * time.Second)
+	_, c.leader = c.Expect("$JS.API.STREAM.INFO.S", "", `"state"`)
+	sent, blocked := c.countSent(missed * messageBytes * 3 / 4)
+	c.Start(c.away, c.disk)
+	time.Sleep(2 * time.Second)
+	if !blocked.Load() {
+		t.Fatalf("the snapshot was not interrupted: %d bytes were sent", sent.Load())
+	}
+	c.Expect("$JS.API.STREAM.MSG.DELETE.S", `{"seq":12}`, `"success":true`)
+	c.Expect("$JS.API.STREAM.MSG.DELETE.S", `{"seq":100}`, `"success":true`)
+	c.Expect("$JS.API.STREAM.MSG.DELETE.S", `{"seq":102,"no_erase":true}`, `"success":true`)
+	c.Expect("$JS.API.STREAM.PURGE.S", `{"seq":5}`, `"success":true`)
+	interrupt(c)
+	c.Expect("$JS.API.STREAM.PURGE.S", `{"filter":"s.3"}`, `"success":true`)
+	c.publish(10)
+	blocked.Store(false)
+	time.Sleep(time.Minute)
+	if limit := int64(missed * messageBytes * 5 / 4); sent.Load() > limit {
+		t.Errorf("%d bytes were sent, want at most %d", sent.Load(), limit)
+	}
+	c.expectEqualReplicas()
+	c.expectErased(12)
+	c.expectErased(100)
+}
+
+// erasuresRemembered is how many secure deletions a leader can report to a follower that has missed them.
+const erasuresRemembered = 256

@@ -3,6 +3,7 @@ package catchup
 import (
 	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"io"
 
@@ -16,6 +17,8 @@ const (
 	snapshotsMax  = 2         // how many snapshots a server sends at the same time
 	snapshotChunk = 256 << 10 // how much of a replica is read at once
 )
+
+var errReopened = errors.New("it was reopened here")
 
 // outgoing identifies a snapshot that is being sent to another replica.
 type outgoing struct {
@@ -79,7 +82,7 @@ func (s *sender) write(ctx context.Context, w io.Writer, peer *baseResponse) (up
 		return 0, err
 	}
 	defer func() { _ = s.source.Use(func(*replica.Replica) error { reading.Close(); return nil }) }() // fails only at shutdown
-	if err := s.writeHead(w, reading); err != nil {
+	if err := s.writeHead(w, reading, peer); err != nil {
 		return 0, err
 	}
 	var piece, rest []byte
@@ -89,6 +92,9 @@ func (s *sender) write(ctx context.Context, w io.Writer, peer *baseResponse) (up
 	for rest == nil {
 		kind := byte(peerrpc.SectionGaps)
 		err := s.read(func(*replica.Replica) (err error) {
+			if !reading.Valid() {
+				return errReopened
+			}
 			if piece, err = reading.Gaps(piece[:0]); err != nil || len(piece) > 0 {
 				return err
 			}
@@ -115,10 +121,12 @@ func (s *sender) write(ctx context.Context, w io.Writer, peer *baseResponse) (up
 }
 
 // writeHead writes the sections that precede the contents.
-func (s *sender) writeHead(w io.Writer, reading *replica.Reading) error {
+func (s *sender) writeHead(w io.Writer, reading *replica.Reading, peer *baseResponse) error {
 	err := peerrpc.WriteSection(w, peerrpc.SectionStream, binary.LittleEndian.AppendUint64(nil, uint64(s.stream)))
 	if base := reading.Base(); base != nil && err == nil {
 		err = peerrpc.WriteSection(w, peerrpc.SectionBase, appendPair(nil, base.Index, base.Last))
+	} else if peer.Resumes && err == nil {
+		err = peerrpc.WriteSection(w, peerrpc.SectionSince, binary.LittleEndian.AppendUint64(nil, reading.Since()))
 	}
 	return err
 }

@@ -24,6 +24,8 @@ const (
 	// Only for a replica that has reported what it has:
 	SectionBase // what it has: two uint64
 	SectionGaps // which of its messages have left the stream
+	// Only for a replica that has reported that it can resume:
+	SectionSince // the index of the sender's last command when it began, uint64
 )
 
 const (

@@ -24,17 +24,27 @@ import (
 //  4. [Replica.Reopen] continues from there, as after a restart.
 //
 // If the server crashes before the checkpoint is durable, the old state remains, otherwise the new one.
+//
+// A copy whose transfer is interrupted is paused, and step 1 then describes the copy instead of the replica. Committed
+// messages are the same everywhere, so any replica can send the rest, and what has left the stream in the meantime.
 
 // Base describes what a replica has if it only needs the rest.
 type Base struct {
-	Index uint64 `json:"index"` // of the last command
+	Index uint64 `json:"index"` // it has no message that was erased by this command or an earlier one
 	Last  uint64 `json:"last"`  // sequence
 }
 
 // Base prepares the replica for a copy of what it lacks. While ready is false, it has to be called again. The result is
 // nil if the replica needs everything.
 func (r *Replica) Base() (b *Base, ready bool) {
-	switch {
+	if c := r.copying; c != nil && c.paused && !r.canResume(c) {
+		r.dropCopy()
+	}
+	switch c := r.copying; {
+	case c != nil && c.paused:
+		return &Base{c.since, c.store.Last()}, true
+	case c != nil:
+		return nil, false
 	case r.state != Active || r.o.Join == nil || r.wantsAll:
 		return nil, true
 	case r.Store.Damaged() != nil || r.Store.Last() == 0:
@@ -57,6 +67,7 @@ type Reading struct {
 	replica  *Replica
 	to       consensus.Node
 	base     *Base  // nil: everything is read
+	since    uint64 // the last command when it began
 	next     uint64 // sequence
 	watch    *store.Watch
 	erasures uint64 // number of commands that erase, when it began
@@ -68,7 +79,7 @@ func (r *Replica) Read(to consensus.Node, base *Base) *Reading {
 	if base != nil && (base.Index > r.applied.Index || base.Last < r.Store.First() || base.Last > r.Store.Last() || !r.wiped.knows(base.Index)) {
 		base = nil // it has nothing that is still needed, or it is no longer known what has to be overwritten there
 	}
-	c := &Reading{replica: r, to: to, base: base, watch: r.Store.Watch(), erasures: r.erasures}
+	c := &Reading{replica: r, to: to, base: base, since: r.applied.Index, watch: r.Store.Watch(), erasures: r.erasures}
 	r.readings = append(r.readings, c)
 	return c
 }
@@ -84,6 +95,13 @@ func (c *Reading) Close() {
 
 // Base is what the other replica is assumed to have; nil: nothing.
 func (c *Reading) Base() *Base { return c.base }
+
+// Since is the index of the last command when the reading began.
+func (c *Reading) Since() uint64 { return c.since }
+
+// Valid reports whether the reading may continue. It may not once the replica has ended, or has gone back to a
+// checkpoint because it was reopened.
+func (c *Reading) Valid() bool { return !c.replica.Ended() && slices.Contains(c.replica.readings, c) }
 
 // Progress returns the next sequence to read, and the current last one.
 func (c *Reading) Progress() (next, last uint64) { return c.next, c.replica.Store.Last() }
@@ -151,14 +169,17 @@ func (c *Reading) End() (at journal.Position, rest []byte, err error) {
 // Copy is the state of another server's replica, next to the files of this one. Unless stated otherwise, it may be used
 // by a different goroutine than the replica.
 type Copy struct {
-	base    *Base
+	partial bool   // it shares the replica's segments
+	since   uint64 // see Base.Index; for a partial copy, the replica's last command
 	options store.Options
 	store   *store.Store // nil until something is added
 	over    bool
 	failed  bool // for a reason other than lack of space
 
 	// the replica's
-	spoiled   bool // it has written a checkpoint after the one on which the copy is based
+	paused    bool // nothing is being added, and the copy belongs to the replica's goroutine
+	resumed   bool
+	spoiled   bool // the files on which the copy is based have changed, or cannot be trusted
 	installed bool // it must not write any more
 }
 
@@ -171,32 +192,55 @@ var (
 	errCounts   = errors.New("the copy does not have the same messages")
 )
 
-// BeginCopy begins a copy, based on what the replica has, or empty. The replica does not close its files until EndCopy.
-func (r *Replica) BeginCopy(base *Base) (*Copy, error) {
-	if r.copying != nil {
+// BeginCopy begins a copy that is based on the result of Base. Without one, the copy is empty, and since is
+// [Reading.Since], or 0 if that is not known. The replica does not close its files until the copy has ended.
+func (r *Replica) BeginCopy(base *Base, since uint64) (*Copy, error) {
+	if r.copying != nil && !r.copying.paused {
 		return nil, errCopying
 	}
 	if r.state == Closed || !r.Durable() {
 		return nil, errNoCopy
 	}
-	if base != nil {
-		if now, _ := r.Base(); now == nil || *now != *base {
-			return nil, errSpoiled
-		}
+	if base == nil {
+		r.dropCopy()
+	} else if now, _ := r.Base(); now == nil || *now != *base {
+		return nil, errSpoiled
+	} else {
+		since = base.Index
 	}
-	r.copying = &Copy{base: base, options: r.storeOptions()}
+	if c := r.copying; c != nil {
+		c.paused, c.resumed = false, true
+	} else {
+		r.copying = &Copy{partial: base != nil, since: since, options: r.storeOptions()}
+	}
 	return r.copying, nil
+}
+
+// canResume reports whether a copy has something that is worth keeping.
+func (r *Replica) canResume(c *Copy) bool {
+	if c.over || c.spoiled || c.store == nil || c.store.Last() == 0 || r.state == Closed {
+		return false
+	}
+	return !c.partial || r.state == Active && r.Store.Damaged() == nil
+}
+
+// dropCopy removes a paused copy, if there is one.
+func (r *Replica) dropCopy() {
+	if c := r.copying; c != nil && c.paused {
+		r.copying = nil
+		_ = c.Discard() // opening the store removes what is left
+	}
 }
 
 // Copying reports whether a copy is next to the replica's files, or being read from them. They must then stay open.
 func (r *Replica) Copying() bool { return r.copying != nil || len(r.readings) > 0 }
 
 // Partial reports whether the copy is based on what the replica has.
-func (c *Copy) Partial() bool { return c.base != nil }
+func (c *Copy) Partial() bool { return c.partial }
 
 // allowsCheckpoint reports whether a checkpoint may be written, and records that for a copy that needs the last one.
 func (c *Copy) allowsCheckpoint() bool {
-	if c == nil || c.base == nil {
+	if c == nil || !c.partial {
 		return true
 	}
 	c.spoiled = c.spoiled || !c.installed
@@ -212,10 +256,10 @@ func (c *Copy) open() (err error) {
 	if c.store != nil {
 		return nil
 	}
-	if c.base == nil {
-		c.store, err = store.Beside(c.options)
+	if c.partial {
+		c.store, err = store.Onto(c.options, c.since)
 	} else {
-		c.store, err = store.Onto(c.options, c.base.Index)
+		c.store, err = store.Beside(c.options)
 	}
 	return err
 }
@@ -308,17 +352,22 @@ func (c *Copy) Discard() error {
 	return c.store.Discard()
 }
 
-// EndCopy allows the replica to close its files again. If sending only what the replica lacks did not work, it requests
+// EndCopy reports that nothing more is added to a copy. Unless it was installed or discarded, it is paused until the
+// next transfer, or until the log continues. If sending only what the replica lacks did not work, the replica requests
 // everything next time.
 func (r *Replica) EndCopy(c *Copy) {
-	if r.copying == c {
-		r.copying = nil
-		r.wantsAll = r.wantsAll || c.base != nil && c.failed && !c.spoiled
+	if r.copying != c {
+		return
+	}
+	r.wantsAll = r.wantsAll || (c.partial || c.resumed) && c.failed && !c.spoiled
+	if c.paused = true; !r.canResume(c) {
+		r.dropCopy()
 	}
 }
 
 // Reopen closes the replica and opens it again, as after a restart: from a copy, if one was installed.
 func (r *Replica) Reopen() error {
+	r.dropCopy()
 	r.settleFiles()
 	if r.Store != nil {
 		if err := r.Store.Close(); err != nil {

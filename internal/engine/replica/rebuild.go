@@ -16,7 +16,7 @@ var errReplayed = errors.New("all that was applied is replayed")
 // data that it should have written is lost, even if it is still readable, but the log has it. Consumers and waiting
 // clients notice nothing.
 func (r *Replica) rebuild(why error) error {
-	if r.copying != nil { // files next to the store's would be removed; and they will replace it
+	if r.dropCopy(); r.copying != nil { // files next to the store's would be removed; and they will replace it
 		return why
 	}
 	if r.recalled { // some of the commands are in a file that only a start reads

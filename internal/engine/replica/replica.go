@@ -273,6 +273,7 @@ func (r *Replica) parts() []store.Part {
 // replica is offline.
 func (r *Replica) Apply(at journal.Position, body []byte) (*stream.Outcome, error) {
 	invariant.Check(at.Index > r.applied.Index, "stream %q applies command %d after %d", r.o.Name, at.Index, r.applied.Index)
+	r.dropCopy()
 	if len(body) == 0 { // an entry of the log itself
 		r.applied = at
 		r.unsaved++
@@ -345,8 +346,11 @@ func (r *Replica) Wake() error {
 
 // Stop closes the files when the server ends. The log has everything that they lack.
 func (r *Replica) Stop() (err error) {
+	if r.copying != nil {
+		err = r.copying.Discard()
+	}
 	if r.Store != nil && r.state != Closed {
-		err = r.Store.Close()
+		err = errors.Join(err, r.Store.Close())
 	}
 	return err
 }
@@ -356,6 +360,7 @@ func (r *Replica) Close() (err error) {
 	if r.state == Closed {
 		return nil
 	}
+	r.dropCopy()
 	r.settleFiles()
 	if r.state <= ReadOnly && r.unsaved > 0 && r.Durable() && r.Store.Err() == nil && r.copying.allowsCheckpoint() {
 		var c *store.Checkpoint
@@ -377,6 +382,7 @@ func (r *Replica) Close() (err error) {
 // Delete removes the stream from this server, with its commands and files.
 func (r *Replica) Delete() (err error) {
 	r.Log.Drop()
+	r.dropCopy()
 	r.settleFiles()
 	if r.Store != nil {
 		err = r.Store.Close()

@@ -165,7 +165,7 @@ func (in *incoming) Close() error {
 func (in *incoming) next() ([]byte, error) {
 	timer := time.NewTicker(sendAgain)
 	defer timer.Stop()
-	for {
+	for in.ctx.Err() == nil {
 		in.mu.Lock()
 		piece, there := in.pieces[in.read]
 		silent, end := time.Since(in.heard) > patience, in.ended && in.read == in.last+1
@@ -185,9 +185,9 @@ func (in *incoming) next() ([]byte, error) {
 		}
 		select {
 		case <-in.ctx.Done():
-			return nil, in.ctx.Err()
 		case <-in.news:
 		case <-timer.C:
 		}
 	}
+	return nil, in.ctx.Err()
 }
