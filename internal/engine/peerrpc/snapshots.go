@@ -11,6 +11,7 @@ import (
 
 	"dunlin/internal/base/task"
 	"dunlin/internal/engine/consensus"
+	"dunlin/internal/engine/transfer"
 )
 
 // A replica that needs commands that no journal has any more gets a snapshot. The leader sends it in sections, each
@@ -70,10 +71,13 @@ func ReadSection(r io.Reader) (kind byte, body []byte, err error) {
 	return head[0], body, nil
 }
 
+// SnapshotWindow is how much of a snapshot this version lets another server have in flight.
+const SnapshotWindow = transfer.WindowMax
+
 // SendSnapshot sends what write writes to another replica of a log. It returns the index of the snapshot's last
 // command, or 0 after a failure, for [consensus.Log.Copied].
 func (n *Network) SendSnapshot(ctx context.Context, l *consensus.Log, to consensus.Node, what string, write func(w io.Writer) (upTo uint64, err error)) (upTo uint64) {
-	err := n.transfers.Copy(ctx, uint64(l.Server(to)), func(w io.Writer) (err error) {
+	err := n.Transfer(ctx, l.Server(to), 0, func(w io.Writer) (err error) {
 		upTo, err = write(w)
 		return err
 	})
@@ -82,6 +86,12 @@ func (n *Network) SendSnapshot(ctx context.Context, l *consensus.Log, to consens
 		return 0
 	}
 	return upTo
+}
+
+// Transfer sends the sections that write writes, and returns nil once the other server has accepted them. window is that
+// server's SnapshotWindow, or 0 if it is not known.
+func (n *Network) Transfer(ctx context.Context, server consensus.Node, window int, write func(w io.Writer) error) error {
+	return n.transfers.Copy(ctx, uint64(server), window, write)
 }
 
 // SnapshotFailed reports why a snapshot failed, and waits until it is time for another attempt.

@@ -14,6 +14,11 @@
 //	end      1 if the receiver has everything, 0 if it gave up (uint8)
 //	ask      nothing: the sender asks how far the receiver is
 //
+// # The window
+//
+// A distant server needs more pieces in flight than a near one. The window grows while pieces are answered about as fast
+// as the fastest one was, and shrinks when they take longer, because they are then waiting in some queue.
+//
 // # Concurrency
 //
 // Any goroutine may call everything. [Transfers.Receive] does not wait. On the receiving side, each transfer has a

@@ -49,7 +49,7 @@ func (t *Transfers) take(id, from uint64, number uint32, last bool, data []byte)
 	in.mu.Lock()
 	in.heard = time.Now()
 	ahead := number - in.read
-	if _, there := in.pieces[number]; in.over.IsZero() && ahead < window && !there {
+	if _, there := in.pieces[number]; in.over.IsZero() && ahead < WindowMax && !there {
 		in.pieces[number] = bytes.Clone(data)
 		if last {
 			in.last, in.ended = number, true

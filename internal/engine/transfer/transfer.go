@@ -13,11 +13,18 @@ import (
 
 const (
 	pieceSize = 255 << 10 // together with what precedes it, it fits into a buffer of 256 KiB
-	window    = 16        // pieces in flight
 	sendAgain = time.Second
 	look      = 100 * time.Millisecond // for pieces that the connection did not accept
 	patience  = 15 * time.Second       // without hearing from the other side
-	comingMax = 8                      // transfers to this server at the same time
+	comingMax = 16                     // transfers to this server at the same time
+)
+
+// A window is how many pieces are in flight.
+const (
+	window = 16 // at first; receivers of earlier versions drop pieces beyond it
+	// WindowMax is the largest window that this version accepts.
+	WindowMax = 64
+	reported  = 32 // how many pieces an answer describes
 )
 
 // Kinds of frames, after the owner's byte.

@@ -24,6 +24,12 @@ type pair struct {
 	delay  time.Duration
 	cut    bool
 	frames int
+
+	// A steady connection has a fixed latency, and sends pieces one after the other.
+	latency, perPiece time.Duration
+	busyUntil         time.Time
+	longestWait       time.Duration // of a piece, for the ones before it
+	pieces            int
 }
 
 func newPair(accept func(ctx context.Context, from uint64, r io.ReadCloser) error) *pair {
@@ -44,6 +50,12 @@ func (p *pair) send(to uint64, frame []byte) bool {
 	delay := time.Duration(0)
 	if p.delay > 0 {
 		delay = time.Duration(p.random.Int64N(int64(p.delay)))
+	}
+	if delay += p.latency; frame[1] == kindPiece && p.perPiece > 0 {
+		wait := max(time.Until(p.busyUntil), 0)
+		p.busyUntil, p.longestWait = time.Now().Add(wait+p.perPiece), max(p.longestWait, wait)
+		delay += wait + p.perPiece
+		p.pieces++
 	}
 	return p.tasks.Go("frame", func(context.Context) {
 		time.Sleep(delay)
@@ -73,7 +85,7 @@ func TestTransferOverABadConnection(t *testing.T) {
 					return err
 				})
 				p.loss, p.delay = loss, 50*time.Millisecond
-				err := p.ends[0].Copy(t.Context(), 1, func(w io.Writer) error {
+				err := p.ends[0].Copy(t.Context(), 1, WindowMax, func(w io.Writer) error {
 					for rest := want; len(rest) > 0; {
 						n := min(len(rest), 100_000)
 						if _, err := w.Write(rest[:n]); err != nil {
@@ -104,7 +116,7 @@ func TestTransferWaitsForItsReader(t *testing.T) {
 		wrote := 0
 		done := make(chan error, 1)
 		p.tasks.Go("sender", func(ctx context.Context) {
-			done <- p.ends[0].Copy(ctx, 1, func(w io.Writer) error {
+			done <- p.ends[0].Copy(ctx, 1, 0, func(w io.Writer) error {
 				for range 100 {
 					n, err := w.Write(make([]byte, pieceSize))
 					if wrote += n; err != nil {
@@ -129,7 +141,7 @@ func TestTransferWaitsForItsReader(t *testing.T) {
 func TestTransferEnds(t *testing.T) {
 	failed := errors.New("no space left")
 	send := func(p *pair, then func()) error {
-		return p.ends[0].Copy(context.Background(), 1, func(w io.Writer) error {
+		return p.ends[0].Copy(context.Background(), 1, 0, func(w io.Writer) error {
 			for n := range 100 {
 				if n == 50 {
 					then()
@@ -165,6 +177,45 @@ func TestTransferEnds(t *testing.T) {
 		}
 		p.tasks.Close()
 	})
+}
+
+// TestWindowFitsTheConnection sends over connections with a round trip of 100 ms, on the simulated clock.
+func TestWindowFitsTheConnection(t *testing.T) {
+	const pieces = 600
+	for _, c := range []struct {
+		name     string
+		widest   int
+		perPiece time.Duration
+		from, to float64 // MB/s
+	}{
+		{"fast", WindowMax, time.Millisecond, 120, 170},
+		{"fast, to an earlier version", 0, time.Millisecond, 35, 42},
+		{"slow", WindowMax, 100 * time.Millisecond, 2.5, 2.7},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			p := newPair(func(_ context.Context, _ uint64, r io.ReadCloser) error {
+				_, err := io.Copy(io.Discard, r)
+				return err
+			})
+			defer p.tasks.Close()
+			p.latency, p.perPiece = 50*time.Millisecond, c.perPiece
+			began, piece := time.Now(), make([]byte, pieceSize)
+			err := p.ends[0].Copy(t.Context(), 1, c.widest, func(w io.Writer) (err error) {
+				for n := 0; n < pieces && err == nil; n++ {
+					_, err = w.Write(piece)
+				}
+				return err
+			})
+			rate := pieces * pieceSize / 1e6 / time.Since(began).Seconds()
+			t.Logf("%s: %.1f MB/s", c.name, rate)
+			if err != nil || rate < c.from || rate > c.to || p.pieces != pieces {
+				t.Errorf("%s: %.1f MB/s, with %d pieces for %d: %v", c.name, rate, p.pieces, pieces, err)
+			}
+			if p.longestWait > max(window*c.perPiece, p.latency) {
+				t.Errorf("%s: a piece waited for %s", c.name, p.longestWait)
+			}
+		})
+	}
 }
 
 func FuzzReceive(f *testing.F) {
