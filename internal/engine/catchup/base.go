@@ -31,12 +31,13 @@ type baseResponse struct {
 	Has       *replica.Base `json:"has,omitempty"`       // nil: the server needs everything, or runs an earlier version
 	Preparing bool          `json:"preparing,omitempty"` // the leader has to ask again
 	Resumes   bool          `json:"resumes,omitempty"`   // the server knows SectionSince
+	Window    int           `json:"window,omitempty"`    // its peerrpc.SnapshotWindow
 }
 
 // askBase asks a server what it has of a stream.
 func (c *Copier) askBase(ctx context.Context, id journal.ID, server consensus.Node) (*baseResponse, error) {
 	began := time.Now()
-	for tries := 0; tries < baseTries && ctx.Err() == nil; {
+	for tries := 0; tries < baseTries && ctx.Err() == nil && c.net.IsUp(server); {
 		var answer *baseResponse
 		wait, cancel := context.WithTimeout(ctx, baseWait)
 		peerrpc.Ask(wait, c.net, []consensus.Node{server}, baseRequest{id}, func(_ consensus.Node, r *baseResponse) bool { answer = r; return true })
@@ -55,7 +56,7 @@ func (c *Copier) askBase(ctx context.Context, id journal.ID, server consensus.No
 // snapshot, whose sender has evidently given up or been replaced.
 func (c *Copier) serveBase(_ consensus.Node, q *baseRequest) baseResponse {
 	c.abort(q.Stream)
-	s, response := c.find(q.Stream), baseResponse{Resumes: true}
+	s, response := c.find(q.Stream), baseResponse{Resumes: true, Window: peerrpc.SnapshotWindow}
 	for until := time.Now().Add(baseWait / 2); s != nil; time.Sleep(basePoll) {
 		ready := false
 		err := s.Use(func(r *replica.Replica) error { response.Has, ready = r.Base(); return nil })
@@ -63,7 +64,8 @@ func (c *Copier) serveBase(_ consensus.Node, q *baseRequest) baseResponse {
 			break
 		}
 		if time.Now().After(until) {
-			return baseResponse{Preparing: true}
+			response.Has, response.Preparing = nil, true
+			break
 		}
 	}
 	return response

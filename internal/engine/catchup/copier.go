@@ -24,9 +24,10 @@ type Stream interface {
 
 // Copier sends and receives the snapshots of a server's streams.
 type Copier struct {
-	net   *peerrpc.Network
-	find  func(journal.ID) Stream
-	slots chan struct{} // has a slot for each snapshot that may be sent at the same time
+	net  *peerrpc.Network
+	find func(journal.ID) Stream
+	// small and large have a slot for each snapshot of that size that may be sent at the same time.
+	small, large chan struct{}
 
 	mu        sync.Mutex
 	receiving map[journal.ID]*incoming
@@ -36,7 +37,7 @@ type Copier struct {
 // New makes a server exchange snapshots with the others. find returns a stream, or nil if it is not open.
 func New(n *peerrpc.Network, find func(journal.ID) Stream) *Copier {
 	c := &Copier{
-		net: n, find: find, slots: make(chan struct{}, snapshotsMax),
+		net: n, find: find, small: make(chan struct{}, snapshotsMax), large: make(chan struct{}, snapshotsMax),
 		receiving: map[journal.ID]*incoming{}, sending: map[outgoing]bool{},
 	}
 	n.Handle(peerrpc.FrameRepair, c.serveRepair)

@@ -14,9 +14,12 @@ import (
 )
 
 const (
-	snapshotsMax  = 2         // how many snapshots a server sends at the same time
+	snapshotsMax  = 2         // how many small snapshots a server sends at the same time, and how many large ones
 	snapshotChunk = 256 << 10 // how much of a replica is read at once
 )
+
+// smallBytes is the size up to which a snapshot does not wait for large ones. Tests lower it.
+var smallBytes uint64 = 64 << 20
 
 var errReopened = errors.New("it was reopened here")
 
@@ -46,22 +49,62 @@ func (c *Copier) Send(s Stream, l *consensus.Log, to consensus.Node) {
 }
 
 func (s *sender) run(ctx context.Context) {
-	select {
-	case s.slots <- struct{}{}:
-	case <-ctx.Done():
-		return
+	upTo, err := s.send(ctx)
+	if err != nil {
+		upTo = 0
+		s.net.SnapshotFailed(ctx, fmt.Sprintf("stream %q", s.source.Assignment().Config.Name), err)
 	}
-	upTo, what := uint64(0), fmt.Sprintf("stream %q", s.source.Assignment().Config.Name)
-	if peer, err := s.askBase(ctx, s.stream, s.log.Server(s.to)); err == nil {
-		upTo = s.net.SendSnapshot(ctx, s.log, s.to, what, func(w io.Writer) (uint64, error) { return s.write(ctx, w, peer) })
-	} else {
-		s.net.SnapshotFailed(ctx, what, err)
-	}
-	<-s.slots
 	s.mu.Lock()
 	delete(s.sending, s.outgoing) // Raft may want another snapshot immediately
 	s.mu.Unlock()
 	s.log.Copied(s.to, upTo)
+}
+
+// send waits for a slot, and sends the snapshot. It returns the index of its last command.
+func (s *sender) send(ctx context.Context) (upTo uint64, err error) {
+	server := s.log.Server(s.to)
+	slots, err := s.chooseSlots(ctx, server)
+	if err != nil {
+		return 0, err
+	}
+	select {
+	case slots <- struct{}{}:
+		defer func() { <-slots }()
+	case <-ctx.Done():
+		return 0, ctx.Err()
+	}
+	peer, err := s.askBase(ctx, s.stream, server)
+	if err != nil {
+		return 0, err
+	}
+	err = s.net.Transfer(ctx, server, peer.Window, func(w io.Writer) (err error) {
+		upTo, err = s.write(ctx, w, peer)
+		return err
+	})
+	return upTo, err
+}
+
+// chooseSlots returns the slots for the size of the snapshot. A large stream of which little is missing counts as small.
+func (s *sender) chooseSlots(ctx context.Context, server consensus.Node) (chan struct{}, error) {
+	small, err := s.isSmall(nil)
+	if err == nil && !small {
+		var peer *baseResponse
+		if peer, err = s.askBase(ctx, s.stream, server); err == nil {
+			small, err = s.isSmall(peer.Has)
+		}
+	}
+	if small {
+		return s.small, err
+	}
+	return s.large, err
+}
+
+func (s *sender) isSmall(base *replica.Base) (bool, error) {
+	var size uint64
+	if err := s.read(func(r *replica.Replica) error { size = r.CopySize(base); return nil }); err != nil {
+		return false, err
+	}
+	return size <= smallBytes, nil
 }
 
 // read uses the replica, unless it has ended. This server need not be the leader yet: that requires a majority to have

@@ -76,12 +76,27 @@ type Reading struct {
 // Read begins a reading for another replica, either of what that lacks or of everything. Until it is closed, the
 // replica does not close its files.
 func (r *Replica) Read(to consensus.Node, base *Base) *Reading {
-	if base != nil && (base.Index > r.applied.Index || base.Last < r.Store.First() || base.Last > r.Store.Last() || !r.wiped.knows(base.Index)) {
-		base = nil // it has nothing that is still needed, or it is no longer known what has to be overwritten there
-	}
+	base = r.usable(base)
 	c := &Reading{replica: r, to: to, base: base, since: r.applied.Index, watch: r.Store.Watch(), erasures: r.erasures}
 	r.readings = append(r.readings, c)
 	return c
+}
+
+// usable returns what another replica has, or nil if none of that is still needed, or if it is no longer known what has
+// to be overwritten there.
+func (r *Replica) usable(base *Base) *Base {
+	if base == nil || base.Index > r.applied.Index || base.Last < r.Store.First() || base.Last > r.Store.Last() || !r.wiped.knows(base.Index) {
+		return nil
+	}
+	return base
+}
+
+// CopySize is approximately how many bytes of messages a reading with a base would return.
+func (r *Replica) CopySize(base *Base) uint64 {
+	if base = r.usable(base); base == nil {
+		return r.Store.BytesAfter(0)
+	}
+	return r.Store.BytesAfter(base.Last)
 }
 
 // Close ends the reading.

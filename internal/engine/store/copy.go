@@ -68,6 +68,19 @@ func (s *Store) Walk(from uint64, visit func(m *stream.Message, record []byte) b
 	return s.state.Last + 1, nil
 }
 
+// BytesAfter estimates the size of the messages after a sequence, without reading anything.
+func (s *Store) BytesAfter(seq uint64) (bytes uint64) {
+	for _, g := range s.segments {
+		switch {
+		case g.base > seq:
+			bytes += g.bytes
+		case g.last > seq:
+			bytes += g.bytes * (g.last - seq) / (g.last - g.base + 1)
+		}
+	}
+	return bytes
+}
+
 // How AppendRest describes the messages that have left.
 const (
 	restList = iota // each
