@@ -32,54 +32,94 @@ func NewBudget(limits *jsapi.AccountLimits, config *jsapi.StreamConfig) *Budget 
 	return b
 }
 
-// Check returns an error if next does not fit. all are the existing streams, and may contain several revisions of one;
-// the largest counts. A change that needs no more than before always fits, even if a limit has been lowered since.
-func (b *Budget) Check(next *Assignment, all []*Assignment) *jsapi.Error {
+// Check returns an error if next does not fit its account, whose streams are in x. pending are revisions that are about
+// to be applied; of the revisions of a stream, the largest counts. A change that needs no more than before always fits,
+// even if a limit has been lowered since.
+func (b *Budget) Check(next *Assignment, x *Index, pending ...*Assignment) *jsapi.Error {
+	kind, replicas := next.Config.Storage, max(1, next.Config.Replicas)
 	counts := func(a *Assignment) bool {
-		return a.Account == next.Account && (!b.Tiered || max(1, a.Config.Replicas) == max(1, next.Config.Replicas))
+		return a.Account == next.Account && (!b.Tiered || max(1, a.Config.Replicas) == replicas)
 	}
-	kind := next.Config.Storage
-	switch {
-	case b.Streams > 0 && exceeds(int64(b.Streams), next, all, counts, func(*Assignment) int64 { return 1 }):
-		return jsapi.ErrMaximumStreamsLimit
-	case exceeds(b.Bytes, next, all, counts, func(a *Assignment) int64 {
+	streams := usage{applied: x.streams, counts: counts, size: func(*Assignment) int64 { return 1 }}
+	bytes := usage{applied: x.streams, counts: counts, size: func(a *Assignment) int64 {
 		if b.Tiered {
 			return a.Reserved(kind)
 		}
-		replicas := int64(max(1, a.Config.Replicas))
-		return min(a.Reserved(kind), math.MaxInt64/replicas) * replicas
-	}):
+		return a.reservedAll(kind)
+	}}
+	for key, totals := range x.tiers {
+		if b.Tiered && key.replicas != replicas {
+			continue
+		}
+		streams.total.Add(int64(totals.streams))
+		if key.storage == kind && b.Tiered {
+			bytes.total.addSum(totals.reserved)
+		} else if key.storage == kind {
+			bytes.total.addSum(totals.reservedAll)
+		}
+	}
+	switch {
+	case b.Streams > 0 && streams.exceeds(int64(b.Streams), next, pending):
+		return jsapi.ErrMaximumStreamsLimit
+	case bytes.exceeds(b.Bytes, next, pending):
 		return jsapi.ErrExceeded(kind)
 	}
+	return nil
+}
+
+// CheckBudget is Budget.Check, and also returns an error if next does not fit one of its servers.
+func (st *State) CheckBudget(b *Budget, next *Assignment, pending []*Assignment) *jsapi.Error {
+	if err := b.Check(next, st.Account(next.Account), pending...); err != nil {
+		return err
+	}
+	kind := next.Config.Storage
 	for server, capacity := range b.Capacity {
-		if exceeds(capacity, next, all, func(a *Assignment) bool { return a.ReplicaOn(server) != nil }, func(a *Assignment) int64 { return a.Reserved(kind) }) {
+		reserved := usage{
+			total: st.totals[server].reserved[kind], applied: st.Streams,
+			counts: func(a *Assignment) bool { return a.ReplicaOn(server) != nil },
+			size:   func(a *Assignment) int64 { return a.Reserved(kind) },
+		}
+		if reserved.exceeds(capacity, next, pending) {
 			return ErrServerFull
 		}
 	}
 	return nil
 }
 
-// exceeds reports whether next grows, and so takes the total size of the streams that count over a limit.
-func exceeds(limit int64, next *Assignment, all []*Assignment, counts func(*Assignment) bool, size func(*Assignment) int64) bool {
-	if limit < 0 || next.Deleted || !counts(next) || size(next) == 0 {
+// usage is what counts towards one limit.
+type usage struct {
+	applied map[raftid.Group]*Assignment
+	counts  func(*Assignment) bool
+	size    func(*Assignment) int64
+	total   Sum // the sizes of the applied streams that count
+}
+
+// of returns how much a stream uses. a may be nil.
+func (u usage) of(a *Assignment) int64 {
+	if a == nil || a.Deleted || !u.counts(a) {
+		return 0
+	}
+	return u.size(a)
+}
+
+// exceeds reports whether next grows, and so takes the total over a limit.
+func (u usage) exceeds(limit int64, next *Assignment, pending []*Assignment) bool {
+	if limit < 0 {
 		return false
 	}
-	sizes := map[raftid.Group]int64{}
-	for _, a := range all {
-		if !a.Deleted && counts(a) {
-			sizes[a.ID] = max(sizes[a.ID], size(a))
+	largest := map[raftid.Group]int64{}
+	grow := func(a *Assignment) bool {
+		more := u.of(a) - max(largest[a.ID], u.of(u.applied[a.ID]))
+		if more > 0 {
+			largest[a.ID] = u.of(a)
+			u.total.Add(more)
 		}
+		return more > 0
 	}
-	if size(next) <= sizes[next.ID] {
-		return false
+	for _, a := range pending {
+		grow(a)
 	}
-	sizes[next.ID] = size(next)
-	for _, s := range sizes {
-		if limit -= s; limit < 0 {
-			return true
-		}
-	}
-	return false
+	return grow(next) && u.total.Exceeds(limit)
 }
 
 // Reserved is how much each replica of the stream reserves in a type of storage.
@@ -90,28 +130,8 @@ func (a *Assignment) Reserved(kind jsapi.Storage) int64 {
 	return max(0, a.Config.MaxBytes)
 }
 
-// Load is what streams put on one server. A replica counts until it has left.
-type Load struct {
-	Streams    int
-	Replicated int   // how many of the streams have several replicas
-	Reserved   int64 // in one type of storage
-}
-
-// Loads returns the load of each server that has a replica of the streams.
-func Loads(streams []*Assignment, kind jsapi.Storage) map[raftid.Node]Load {
-	loads := map[raftid.Node]Load{}
-	for _, a := range streams {
-		for _, list := range [...][]ReplicaRef{a.Replicas, a.Leaving} {
-			for _, c := range list {
-				l := loads[c.Server]
-				l.Streams++
-				l.Reserved += min(a.Reserved(kind), math.MaxInt64-l.Reserved)
-				if a.Config.Replicas > 1 {
-					l.Replicated++
-				}
-				loads[c.Server] = l
-			}
-		}
-	}
-	return loads
+// reservedAll is how much all replicas of the stream reserve together.
+func (a *Assignment) reservedAll(kind jsapi.Storage) int64 {
+	replicas := int64(max(1, a.Config.Replicas))
+	return min(a.Reserved(kind), math.MaxInt64/replicas) * replicas
 }

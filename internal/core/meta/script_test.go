@@ -101,7 +101,7 @@ func (s *script) check(a *Assignment, args map[string]string) error {
 		n := atoi(args["capacity"])
 		b.Capacity = map[raftid.Node]int64{1: n, 2: n, 3: n}
 	}
-	if err := b.Check(a, slices.Collect(maps.Values(s.Streams))); err != nil {
+	if err := s.CheckBudget(&b, a, nil); err != nil {
 		return err
 	}
 	return nil

@@ -10,7 +10,6 @@ import (
 
 	"dunlin/internal/base/raftid"
 	"dunlin/internal/proto/jsapi"
-	"dunlin/internal/proto/subject"
 )
 
 // State is what the servers of a cluster agree on: the servers that keep streams, and the streams. The same commands
@@ -36,6 +35,13 @@ type State struct {
 
 	names map[streamName]raftid.Group // streams that are served
 	aside map[raftid.Group]bool       // streams that are not served
+
+	// These tables describe the streams that are not deleted; see store.
+	accounts map[string]*Index
+	totals   map[raftid.Node]serverTotals
+	onServer map[raftid.Node]streamSet
+	rescued  streamSet
+	lacking  streamSet // rescued streams with fewer replicas than configured
 }
 
 type streamName struct{ account, name string }
@@ -68,6 +74,7 @@ func NewState() State {
 	return State{
 		Servers: map[raftid.Node]*Server{}, Streams: map[raftid.Group]*Assignment{}, Removed: map[raftid.Node]bool{}, Joined: map[raftid.Group]bool{},
 		names: map[streamName]raftid.Group{}, aside: map[raftid.Group]bool{},
+		accounts: map[string]*Index{}, totals: map[raftid.Node]serverTotals{}, onServer: map[raftid.Node]streamSet{},
 	}
 }
 
@@ -75,7 +82,9 @@ func NewState() State {
 func DecodeState(text []byte) (State, error) {
 	st := NewState()
 	err := json.Unmarshal(text, &st)
-	for _, a := range st.Streams {
+	decoded := st.Streams
+	st.Streams = make(map[raftid.Group]*Assignment, len(decoded))
+	for _, a := range decoded {
 		st.index(a)
 	}
 	return st, err
@@ -128,7 +137,7 @@ func (st *State) Apply(at uint64, cmd *Command) (touched []raftid.Group, err err
 			next.Revision++ // commands proposed in the meantime may still refer to the old replicas
 			next.Leaving, next.Move = nil, nil
 			next.Left = st.formerReplicas(a, &next)
-			st.Streams[a.ID] = &next
+			st.store(&next)
 			return []raftid.Group{a.ID}, nil
 		}
 	case cmd.Gone != nil:
@@ -166,7 +175,7 @@ func (st *State) putStream(a *Assignment) error {
 
 // index adds a stream to the indexes.
 func (st *State) index(a *Assignment) {
-	st.Streams[a.ID] = a
+	st.store(a)
 	at, served := streamName{a.Account, a.Config.Name}, !a.Deleted && a.Aside == ""
 	if served {
 		st.names[at] = a.ID
@@ -247,18 +256,12 @@ func (st *State) conflict(a *Assignment) (first *Assignment, taken string) {
 	if id := st.names[streamName{a.Account, a.Config.Name}]; id != 0 && id != a.ID {
 		return st.Streams[id], ""
 	}
-	for _, other := range st.Streams {
-		if other.ID == a.ID || other.Deleted || other.Aside != "" || other.Account != a.Account || first != nil && first.ID < other.ID {
-			continue
-		}
-		at := slices.IndexFunc(a.Config.Subjects, func(own string) bool {
-			return slices.ContainsFunc(other.Config.Subjects, func(s string) bool { return subject.Overlap(own, s) })
-		})
-		if at >= 0 {
-			first, taken = other, a.Config.Subjects[at]
+	for _, other := range st.Account(a.Account).Overlapping(a.Config.Subjects) {
+		if other.ID != a.ID && other.Aside == "" {
+			return other, a.Config.Subjects[firstOverlap(a.Config.Subjects, other.Config.Subjects)]
 		}
 	}
-	return first, taken
+	return nil, ""
 }
 
 // removeServer removes a server that will never come back. Nothing has to wait for what it stores.
@@ -292,7 +295,7 @@ func (st *State) forgetReplicas(at uint64, g *Gone) {
 		})
 	}
 	next.Left = without(old.Left)
-	if st.Streams[g.Stream] = &next; !old.Deleted {
+	if st.store(&next); !old.Deleted {
 		return
 	}
 	next.Replicas, next.Leaving = without(old.Replicas), without(old.Leaving)
@@ -360,11 +363,4 @@ func (st *State) Lookup(account, name string) *Assignment {
 }
 
 // List returns the streams of an account, including the ones that are set aside, which may share a name.
-func (st *State) List(account string) (list []*Assignment) {
-	for _, a := range st.Streams {
-		if a.Account == account && !a.Deleted {
-			list = append(list, a)
-		}
-	}
-	return list
-}
+func (st *State) List(account string) []*Assignment { return st.Account(account).List() }

@@ -8,7 +8,9 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io/fs"
+	"maps"
 	"path/filepath"
+	"slices"
 	"sync"
 
 	"dunlin/internal/base/disk"
@@ -47,12 +49,11 @@ type Catalog struct {
 	applied     uint64
 	changed     bool // since the file was last written
 	// replicated is set once a replicated stream has been put since the start.
-	replicated    bool
-	unlisted      []*meta.Assignment // the cached result of Unlisted; never modified
-	unlistedValid bool
-	waiting       map[journal.Position]chan error
-	early         map[journal.Position]bool // committed before Propose returned
-	failed        error
+	replicated bool
+	unlisted   map[journal.ID]*meta.Assignment // see Unlisted; nil until it is first called
+	waiting    map[journal.Position]chan error
+	early      map[journal.Position]bool // committed before Propose returned
+	failed     error
 }
 
 // Open reads the existing catalog.
@@ -78,7 +79,7 @@ func (c *Catalog) apply(index uint64, body []byte) error {
 		return fmt.Errorf("the list of streams: %w", err)
 	}
 	c.assignments[a.ID] = a
-	c.unlistedValid = false
+	c.noteUnlisted(a)
 	c.applied = index
 	c.changed = true
 	return nil
@@ -191,16 +192,22 @@ func (c *Catalog) LastMetaIndex(matches func(*meta.Assignment) bool) (index uint
 func (c *Catalog) Unlisted() []*meta.Assignment {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.unlistedValid {
-		return c.unlisted
-	}
-	c.unlisted, c.unlistedValid = nil, true
-	for _, a := range c.assignments {
-		if !a.Deleted && a.Replicas == nil {
-			c.unlisted = append(c.unlisted, a)
+	if c.unlisted == nil {
+		c.unlisted = map[journal.ID]*meta.Assignment{}
+		for _, a := range c.assignments {
+			c.noteUnlisted(a)
 		}
 	}
-	return c.unlisted
+	return slices.Collect(maps.Values(c.unlisted))
+}
+
+// noteUnlisted keeps the result of Unlisted up to date with a new assignment. The caller holds mu.
+func (c *Catalog) noteUnlisted(a *meta.Assignment) {
+	if c.unlisted != nil && !a.Deleted && a.Replicas == nil {
+		c.unlisted[a.ID] = a
+	} else {
+		delete(c.unlisted, a.ID)
+	}
 }
 
 // Accounts counts the streams of each account.
@@ -233,6 +240,7 @@ func (c *Catalog) Forget(id journal.ID) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.changed = true
+	delete(c.unlisted, id)
 	gone, last := c.assignments[id], c.assignments[c.last]
 	if gone == nil || gone.MetaIndex == 0 || last != nil && last.MetaGroup == gone.MetaGroup && last.MetaIndex > gone.MetaIndex {
 		delete(c.assignments, id)

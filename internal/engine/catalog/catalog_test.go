@@ -64,3 +64,34 @@ func TestTheCatalogIsMissing(t *testing.T) {
 		}
 	}
 }
+
+// TestUnlistedFollowsChanges: the list is built once, and then kept up to date.
+func TestUnlistedFollowsChanges(t *testing.T) {
+	tasks, fs := task.NewGroup("test"), disk.NewMem()
+	defer tasks.Close()
+	j, _, err := journal.Open(journal.Options{FS: fs, Dir: "js/journal", Tasks: tasks})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer j.Close()
+	c, err := Open(fs, "js", j)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i, step := range []struct {
+		put  meta.Assignment
+		want int
+	}{
+		{meta.Assignment{ID: 5}, 1},
+		{meta.Assignment{ID: 6}, 2},
+		{meta.Assignment{ID: 5, Replicas: []meta.ReplicaRef{{}}}, 1},
+		{meta.Assignment{ID: 6, Deleted: true}, 0},
+	} {
+		if err := c.Put(&step.put); err != nil {
+			t.Fatal(err)
+		}
+		if got := c.Unlisted(); len(got) != step.want {
+			t.Errorf("after step %d: %v", i, got)
+		}
+	}
+}

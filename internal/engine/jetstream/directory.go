@@ -23,11 +23,13 @@ func (e *Engine) directory() streamapi.Directory {
 }
 
 // checkAccount returns an error if a new or changed stream would exceed the limits of its account.
-func checkAccount(dir streamapi.Directory, t *partition.Tenant, next *meta.Assignment) *jsapi.Error {
+func checkAccount(dir streamapi.Directory, t *partition.Tenant, next *meta.Assignment) (err *jsapi.Error) {
 	if next.Config.MaxBytes <= 0 {
 		return nil // jsapi has checked the number of streams
 	}
-	return meta.NewBudget(t.Limits(), next.Config).Check(next, dir.List(next.Account))
+	budget := meta.NewBudget(t.Limits(), next.Config)
+	dir.Inspect(next.Account, func(x *meta.Index) { err = budget.Check(next, x) })
+	return err
 }
 
 // staging keeps streams that are being restored, which no directory lists yet.
@@ -73,6 +75,18 @@ func (s standalone) List(account string) (list []*meta.Assignment) {
 	return list
 }
 
+func (s standalone) Inspect(account string, read func(*meta.Index)) {
+	if t := s.env.Tenant(account); t != nil && t.Limits() != nil {
+		t.Inspect(read)
+		return
+	}
+	var closed meta.Index
+	for _, a := range s.catalog.List(account) {
+		closed.Put(a)
+	}
+	read(&closed)
+}
+
 func (s standalone) Latest(p *partition.Partition) *meta.Assignment {
 	if s.member != nil {
 		return nil // the server has not found its meta group yet
@@ -102,12 +116,7 @@ func (e *Engine) unreserved(kind jsapi.Storage) int64 {
 	if left == math.MaxInt64 {
 		return left
 	}
-	for _, p := range e.env.Select(func(p *partition.Partition) bool {
-		return p.Assignment().Reserved(kind) > 0 && !p.Tenant.Closing.Load()
-	}) {
-		left = max(0, left-p.Assignment().Reserved(kind))
-	}
-	return left
+	return max(0, left-e.env.Reserved(kind))
 }
 
 func (s standalone) Create(t *partition.Tenant, a *meta.Assignment, from *replica.Restoration) error {
@@ -180,6 +189,8 @@ type clustered struct {
 func (c clustered) Lookup(account, name string) *meta.Assignment { return c.g.Lookup(account, name) }
 
 func (c clustered) List(account string) []*meta.Assignment { return c.g.List(account) }
+
+func (c clustered) Inspect(account string, read func(*meta.Index)) { c.g.Inspect(account, read) }
 
 func (c clustered) Latest(p *partition.Partition) *meta.Assignment { return c.g.Stream(p.ID) }
 

@@ -15,6 +15,7 @@ import (
 	"dunlin/internal/base/task"
 	"dunlin/internal/base/vault"
 	"dunlin/internal/core/account"
+	"dunlin/internal/core/meta"
 	"dunlin/internal/engine/catalog"
 	"dunlin/internal/engine/journal"
 	"dunlin/internal/engine/metagroup"
@@ -237,7 +238,7 @@ func (e *Engine) CloseRemoved() (err error) {
 // Unused reports whether no account has a stream, either on this server or on those that share streams with it.
 func (e *Engine) Unused() bool {
 	g := e.member.Group()
-	return e.env.Count() == 0 && (g == nil || len(g.Streams()) == 0)
+	return e.env.Count() == 0 && (g == nil || !metagroup.Query(g, (*meta.State).HasStreams))
 }
 
 // Serves reports whether an account may have streams.

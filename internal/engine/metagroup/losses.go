@@ -139,8 +139,8 @@ func abbreviate(names []string) string {
 
 // rescuedFrom are the streams that have continued without a server.
 func (ls *Losses) rescuedFrom(server consensus.Node) (list []journal.ID) {
-	for _, a := range ls.g.Streams() {
-		if a.Rescue != nil && a.ReplicaOn(server) == nil {
+	for _, a := range Query(ls.g, (*meta.State).RescuedStreams) {
+		if a.ReplicaOn(server) == nil {
 			list = append(list, a.ID)
 		}
 	}

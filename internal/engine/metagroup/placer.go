@@ -40,7 +40,7 @@ func (pl *Placer) Relocate(old *meta.Assignment, config *jsapi.StreamConfig, lea
 // Evacuate moves the replicas on a server to other servers. It returns how many have to stay because no other server is
 // available.
 func (pl *Placer) Evacuate(node consensus.Node) (left int) {
-	for _, old := range pl.g.Streams() {
+	for _, old := range Query(pl.g, func(st *meta.State) []*meta.Assignment { return st.StreamsOn(node) }) {
 		if !slices.ContainsFunc(old.Replicas, func(c meta.ReplicaRef) bool { return c.Server == node }) {
 			continue
 		}
@@ -203,11 +203,7 @@ func (pl *Placer) capacityOf(p peerrpc.Peer, kind jsapi.Storage) (capacity, free
 
 // loads returns the load of each server, including the changes that the meta leader is about to apply.
 func (pl *Placer) loads(kind jsapi.Storage) map[consensus.Node]meta.Load {
-	streams, next := pl.g.streamsAndAppended()
-	for _, a := range next {
-		streams = append(slices.DeleteFunc(streams, func(old *meta.Assignment) bool { return old.ID == a.ID }), a)
-	}
-	return meta.Loads(streams, kind)
+	return Query(pl.g, func(st *meta.State) map[consensus.Node]meta.Load { return st.Loads(kind, pl.g.pendingStreams()) })
 }
 
 // budget returns the limits into which a stream has to fit, or nil if none can apply.
@@ -240,7 +236,7 @@ func (pl *Placer) maintain(ctx context.Context) {
 // restoreReplicaCounts gives streams their full number of replicas as soon as there are servers for them: streams that
 // were rescued, and streams with a replica on a server that was removed before another one could replace it.
 func (pl *Placer) restoreReplicaCounts() {
-	for _, old := range pl.g.Streams() {
+	for _, old := range Query(pl.g, (*meta.State).Degraded) {
 		lost := pl.removedServers(old)
 		rescued := old.Rescue != nil && old.Move == nil && len(old.Replicas) < old.Config.Replicas
 		if !rescued && (lost == nil || 2*len(lost) >= len(old.Replicas)) { // without a majority, see Losses.WithoutLost

@@ -113,7 +113,7 @@ func (g *Group) admit(cmd *meta.Command, body []byte) error {
 	defer g.admitting.Unlock()
 	next := cmd.Stream
 	if next != nil && next.Config != nil && cmd.Budget != nil {
-		if why := cmd.Budget.Check(next, slices.Concat(g.streamsAndAppended())); why != nil {
+		if why := g.checkBudget(cmd.Budget, next); why != nil {
 			next, body = nil, jsapi.Encode(&meta.Command{RequestID: cmd.RequestID, Group: cmd.Group, Refused: why})
 		}
 	}
@@ -126,21 +126,21 @@ func (g *Group) admit(cmd *meta.Command, body []byte) error {
 	return err
 }
 
-// streamsAndAppended returns the streams of the metadata and, on the leader, the revisions that are about to follow.
-func (g *Group) streamsAndAppended() (applied, next []*meta.Assignment) {
+// checkBudget returns an error if a stream does not fit together with the applied and the appended ones.
+func (g *Group) checkBudget(b *meta.Budget, next *meta.Assignment) *jsapi.Error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	for _, a := range g.state.Streams {
-		if !a.Deleted {
-			applied = append(applied, a)
-		}
-	}
+	return g.state.CheckBudget(b, next, g.pendingStreams())
+}
+
+// pendingStreams returns, on the leader, the revisions that are about to be applied. The caller holds mu.
+func (g *Group) pendingStreams() (list []*meta.Assignment) {
 	for _, a := range g.appended {
 		if a.index > g.at.Index {
-			next = append(next, a.Assignment)
+			list = append(list, a.Assignment)
 		}
 	}
-	return applied, next
+	return list
 }
 
 // PutStream makes the servers agree on a new stream, or on the next revision of one, if it fits the limits of its

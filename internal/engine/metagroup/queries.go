@@ -57,9 +57,23 @@ func (g *Group) Stream(id journal.ID) *meta.Assignment {
 }
 
 // Streams are the streams of all accounts.
-func (g *Group) Streams() []*meta.Assignment {
-	list, _ := g.streamsAndAppended()
+func (g *Group) Streams() (list []*meta.Assignment) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for _, a := range g.state.Streams {
+		if !a.Deleted {
+			list = append(list, a)
+		}
+	}
 	return list
+}
+
+// Query returns what a function finds in the metadata. The function runs under a lock, so it must be quick, and must
+// not change or keep the state.
+func Query[T any](g *Group, find func(*meta.State) T) T {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return find(&g.state)
 }
 
 // Lookup returns the stream with a name, or nil.
@@ -74,6 +88,13 @@ func (g *Group) List(account string) []*meta.Assignment {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.state.List(account)
+}
+
+// Inspect calls read with the index of an account's streams, under the same conditions as Query.
+func (g *Group) Inspect(account string, read func(*meta.Index)) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	read(g.state.Account(account))
 }
 
 // Server returns a server of the metadata, or nil.

@@ -71,6 +71,9 @@ type Env struct {
 	copier      *catchup.Copier // nil outside a cluster
 	reclaimed   atomic.Int64    // when Reclaim last ran
 
+	reservedMu sync.Mutex
+	reserved   [2]meta.Sum // by the partitions that are served, for each type of storage
+
 	mu      sync.RWMutex
 	tenants map[string]*Tenant
 	byID    map[journal.ID]*Partition
@@ -134,6 +137,13 @@ func (e *Env) Count() int {
 	e.mu.RLock()
 	defer e.mu.RUnlock()
 	return len(e.byID)
+}
+
+// Reserved is how much the partitions reserve in a type of storage.
+func (e *Env) Reserved(kind jsapi.Storage) int64 {
+	e.reservedMu.Lock()
+	defer e.reservedMu.Unlock()
+	return e.reserved[kind].Int64()
 }
 
 // Select returns the partitions that match. The function runs under a lock, so it must be quick.

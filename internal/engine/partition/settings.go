@@ -159,7 +159,7 @@ func (p *Partition) Reconfigure(a *meta.Assignment) error {
 	if err := p.settings.configure(a.Config, journal.Control); err != nil {
 		return err
 	}
-	p.assignment.Store(a)
+	p.Tenant.assign(p, a)
 	p.batching.allow(a.Config)
 	p.serve(a.Config)
 	return nil
@@ -167,7 +167,7 @@ func (p *Partition) Reconfigure(a *meta.Assignment) error {
 
 // Reassign passes a new revision from the metadata to the partition. Its leader proposes the settings.
 func (p *Partition) Reassign(a *meta.Assignment) {
-	p.assignment.Store(a)
+	p.Tenant.assign(p, a)
 	if l := p.Log(); l != nil {
 		l.Locate(a.Locations())
 	}

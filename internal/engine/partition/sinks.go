@@ -88,9 +88,11 @@ func (t *Tenant) directGetTarget(name string) *Partition {
 		}
 		return nil
 	}
-	for _, p := range t.Partitions() {
-		if c := p.Assignment().Config; c.MirrorDirect && c.Mirror != nil && c.Mirror.Name == name {
-			return p
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	for _, a := range t.index.Copiers(name) {
+		if c := a.Config; c.MirrorDirect && c.Mirror != nil && c.Mirror.Name == name {
+			return t.partitions[c.Name]
 		}
 	}
 	return nil

@@ -63,7 +63,11 @@ func (l *leader) deleteSources() {
 // RestartSources makes the account's streams retry copying the stream with this name, which was just created, or all
 // their sources if name is "".
 func (t *Tenant) RestartSources(name string) {
-	for _, p := range t.Partitions() {
+	list := t.copiers(name)
+	if name == "" {
+		list = t.Partitions()
+	}
+	for _, p := range list {
 		c := p.Assignment().Config
 		if c.Mirror == nil && len(c.Sources) == 0 {
 			continue

@@ -31,6 +31,7 @@ type Tenant struct {
 
 	mu         sync.RWMutex
 	partitions map[string]*Partition
+	index      meta.Index // the assignments of the partitions; empty once the tenant is closed
 }
 
 // NewTenant returns a tenant without partitions. Without limits, the account may have none.
@@ -69,6 +70,9 @@ func (t *Tenant) Close() {
 	}
 	var left []<-chan struct{}
 	for _, p := range t.Partitions() {
+		t.mu.Lock()
+		t.reindex(p, nil)
+		t.mu.Unlock()
 		p.subs.unsubscribe()
 		done := make(chan struct{})
 		leave := func() {
@@ -85,7 +89,11 @@ func (t *Tenant) Close() {
 // Add makes a stream available to clients.
 func (t *Tenant) Add(p *Partition) {
 	t.mu.Lock()
+	if old := t.partitions[p.Name]; old != nil {
+		t.reindex(old, nil)
+	}
 	t.partitions[p.Name] = p
+	t.reindex(p, p.Assignment())
 	t.mu.Unlock()
 	t.Env.mu.Lock()
 	t.Env.byID[p.ID] = p
@@ -100,10 +108,62 @@ func (t *Tenant) Add(p *Partition) {
 func (t *Tenant) Forget(p *Partition) {
 	t.mu.Lock()
 	delete(t.partitions, p.Name)
+	t.reindex(p, nil)
 	t.mu.Unlock()
 	t.Env.mu.Lock()
 	delete(t.Env.byID, p.ID)
 	t.Env.mu.Unlock()
+}
+
+// assign gives a partition its next assignment.
+func (t *Tenant) assign(p *Partition, a *meta.Assignment) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	p.assignment.Store(a)
+	if t.index.Get(p.ID) != nil {
+		t.reindex(p, a)
+	}
+}
+
+// reindex records the assignment of a partition, or nil if it is no longer served. The caller holds mu.
+func (t *Tenant) reindex(p *Partition, a *meta.Assignment) {
+	e := t.Env
+	e.reservedMu.Lock()
+	defer e.reservedMu.Unlock()
+	if old := t.index.Get(p.ID); old != nil {
+		e.reserved[old.Config.Storage].Add(-old.Reserved(old.Config.Storage))
+		t.index.Remove(p.ID)
+	}
+	if a != nil {
+		e.reserved[a.Config.Storage].Add(a.Reserved(a.Config.Storage))
+		t.index.Put(a)
+	}
+}
+
+// Inspect calls read with the index of the account's streams on this server. read runs under a lock, and must not keep
+// the index.
+func (t *Tenant) Inspect(read func(*meta.Index)) {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	read(&t.index)
+}
+
+// Stores reports whether a stream on this server stores messages with a subject.
+func (t *Tenant) Stores(subject string) (found bool) {
+	t.Inspect(func(x *meta.Index) { found = len(x.Overlapping([]string{subject})) > 0 })
+	return found
+}
+
+// copiers returns the partitions that have a mirror or a source with a name.
+func (t *Tenant) copiers(name string) (list []*Partition) {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	for _, a := range t.index.Copiers(name) {
+		if p := t.partitions[a.Config.Name]; p != nil {
+			list = append(list, p)
+		}
+	}
+	return list
 }
 
 // Shutdown stops receiving messages, and sends the clients of consumers to other servers. It is the first of the three

@@ -65,7 +65,7 @@ func (r *request) mayDeliver(to string) bool {
 			return true // even if a stream stores everything
 		}
 	}
-	return !strings.HasPrefix(to, "$JS.") && len(r.svc.partitionsStoring(to)) == 0
+	return !strings.HasPrefix(to, "$JS.") && !r.svc.Stores(to)
 }
 
 // setConsumer creates or changes a consumer. barred means that the client may not direct deliveries to the requested

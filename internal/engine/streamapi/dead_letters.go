@@ -41,10 +41,8 @@ func (r *request) allowsDeadLetter(c *jsapi.StreamConfig) bool {
 		return true
 	}
 	var before map[string]string
-	for _, old := range r.svc.streams() {
-		if old.Config.Name == c.Name {
-			before = old.Config.Metadata
-		}
+	if old := r.svc.accountStreams().Named(c.Name); old != nil {
+		before = old.Metadata
 	}
 	if err := r.checkDeadLetter(c.Metadata, before); err != nil {
 		r.fail(jsapi.ErrStreamInvalidConfig.With(err))

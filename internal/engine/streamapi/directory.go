@@ -14,6 +14,8 @@ type Directory interface {
 	Lookup(account, name string) *meta.Assignment
 	// List returns the streams of an account, including those that are set aside.
 	List(account string) []*meta.Assignment
+	// Inspect calls read with the index of the same streams. read runs under a lock, and must not keep the index.
+	Inspect(account string, read func(*meta.Index))
 	// Latest returns the newest assignment of a local partition, or nil if the directory does not list it yet.
 	Latest(p *partition.Partition) *meta.Assignment
 

@@ -48,8 +48,8 @@ func (s *Service) group() *metagroup.Group { return s.api.member.Group() }
 
 // streams returns the account's streams on all servers, with at most one for each name.
 func (s *Service) streams() []*meta.Assignment {
-	dir, account := s.api.Directory(), s.Account.Name
-	return slices.DeleteFunc(dir.List(account), func(a *meta.Assignment) bool { return a.Aside != "" && dir.Lookup(account, a.Config.Name) != a })
+	all := s.accountStreams()
+	return slices.DeleteFunc(all.dir.List(all.account), all.isHidden)
 }
 
 // adviseStream publishes that a stream was created, changed or deleted.

@@ -85,13 +85,7 @@ func (s *Service) create(a *meta.Assignment, near string, from *replica.Restorat
 func (s *Service) scope(pedantic bool) *jsapi.StreamScope {
 	return &jsapi.StreamScope{
 		Pedantic: pedantic, Clustered: s.Env.Net != nil, Beside: s.Env.Neighbour.Load() != nil, Limits: s.Limits(), DuplicatesMax: s.Env.Quota.Limits().Duplicates,
-		Others: func(yield func(*jsapi.StreamConfig) bool) {
-			for _, a := range s.streams() {
-				if !yield(a.Config) {
-					return
-				}
-			}
-		},
+		Others: s.accountStreams(),
 		Transform: func(source, destination string) error {
 			_, err := mapping.NewTransform(source, destination)
 			return err
@@ -179,13 +173,6 @@ func (r *request) deleteStream() {
 	}
 	r.svc.adviseStream(jsapi.SubjectStreamDeleted, "delete", a.Config.Name)
 	r.success()
-}
-
-// partitionsStoring returns the local partitions that store a subject, or all for "", sorted by name.
-func (s *Service) partitionsStoring(subj string) []*partition.Partition {
-	list := s.Partitions()
-	slices.SortFunc(list, func(a, b *partition.Partition) int { return strings.Compare(a.Name, b.Name) })
-	return slices.DeleteFunc(list, func(p *partition.Partition) bool { return !storesSubject(p.Assignment().Config, subj) })
 }
 
 // storesSubject reports whether a stream stores a subject; "" is any.
@@ -358,17 +345,12 @@ func (s *Service) alternates(p *partition.Partition) (list []jsapi.StreamAlterna
 	if g == nil {
 		return nil
 	}
-	origin := func(c *jsapi.StreamConfig) string {
-		if c.Mirror != nil {
-			return c.Mirror.Name
-		}
-		return c.Name
+	origin := p.Name
+	if mirror := p.Assignment().Config.Mirror; mirror != nil {
+		origin = mirror.Name
 	}
-	mine := origin(p.Assignment().Config)
-	for _, other := range s.streams() {
-		if origin(other.Config) == mine {
-			list = append(list, jsapi.StreamAlternate{Name: other.Config.Name, Domain: s.Env.Domain, Cluster: g.ClusterOf(other)})
-		}
+	for _, other := range s.accountStreams().withMirrors(origin) {
+		list = append(list, jsapi.StreamAlternate{Name: other.Config.Name, Domain: s.Env.Domain, Cluster: g.ClusterOf(other)})
 	}
 	if len(list) < 2 {
 		return nil

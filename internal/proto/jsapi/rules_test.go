@@ -12,6 +12,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"dunlin/internal/proto/subject"
 )
 
 // account is a small server that only implements the rules.
@@ -28,6 +30,38 @@ func values[V any](m map[string]V) iter.Seq[V] {
 			}
 		}
 	}
+}
+
+// streamMap implements AccountStreams.
+type streamMap map[string]*StreamConfig
+
+func (m streamMap) Named(name string) *StreamConfig {
+	for _, c := range m {
+		if c.Name == name {
+			return c
+		}
+	}
+	return nil
+}
+
+func (m streamMap) Overlapping(subjects []string) (list []*StreamConfig) {
+	for _, c := range m {
+		for _, own := range c.Subjects {
+			if slices.ContainsFunc(subjects, func(s string) bool { return subject.Overlap(own, s) }) {
+				list = append(list, c)
+			}
+		}
+	}
+	return list
+}
+
+func (m streamMap) Count(replicas int) (n int) {
+	for _, c := range m {
+		if replicas == 0 || max(1, c.Replicas) == replicas {
+			n++
+		}
+	}
+	return n
 }
 
 // transforms replaces core/mapping, which is in a higher layer. It returns the results of a real server for these
@@ -63,7 +97,7 @@ func (a *account) stream(call Call, address *Address, body []byte) (any, *Error)
 	if r.Name != address.Stream {
 		return nil, ErrStreamMismatch
 	}
-	scope := &StreamScope{Pedantic: r.Pedantic, Others: values(a.streams), Transform: func(s, d string) error {
+	scope := &StreamScope{Pedantic: r.Pedantic, Others: streamMap(a.streams), Transform: func(s, d string) error {
 		if s != ">" && (d == "q" || d == "a") {
 			return nil
 		}
@@ -253,7 +287,7 @@ func TestAccountLimits(t *testing.T) {
 		{"X", 1000, nil}, {"Z", 1000, ErrMaximumStreamsLimit}, {"Z", 0, ErrMaximumStreamsLimit},
 	} {
 		s := &StreamConfig{Name: c.name, MaxBytes: c.bytes, Storage: MemoryStorage}
-		if err := CheckStream(s, &StreamScope{Limits: limits, Others: values(there)}); err != c.want {
+		if err := CheckStream(s, &StreamScope{Limits: limits, Others: streamMap(there)}); err != c.want {
 			t.Errorf("%s with %d bytes: %v, want %v", c.name, c.bytes, err, c.want)
 		} else if err == nil {
 			there[c.name] = s

@@ -162,14 +162,10 @@ func checkExternal(e *ExternalStream, beside bool) *Error {
 }
 
 func (s *StreamScope) stream(name string) *StreamConfig {
-	if s.Others != nil {
-		for other := range s.Others {
-			if other.Name == name {
-				return other
-			}
-		}
+	if s.Others == nil {
+		return nil
 	}
-	return nil
+	return s.Others.Named(name)
 }
 
 // copied returns the sources of c, and its mirror, that are streams of the same account.

@@ -39,7 +39,7 @@ func TestCycles(t *testing.T) {
 		}
 		var config StreamConfig
 		_ = json.Unmarshal([]byte(test.config), &config)
-		if err := streamCycle(&config, &StreamScope{Others: values(there)}); err != nil != test.cycle {
+		if err := streamCycle(&config, &StreamScope{Others: streamMap(there)}); err != nil != test.cycle {
 			t.Errorf("%s beside %v: %v", test.config, test.others, err)
 		}
 	}
@@ -96,7 +96,7 @@ func TestSourceStoredTwice(t *testing.T) {
 		want  *Error
 	}{
 		"new":      {StreamScope{}, ErrSourceDuplicateDetected},
-		"existing": {StreamScope{Others: values(map[string]*StreamConfig{"S": twice()})}, nil},
+		"existing": {StreamScope{Others: streamMap{"S": twice()}}, nil},
 		"restored": {StreamScope{Restoring: true}, nil},
 	} {
 		if err := streamSources(twice(), &c.scope); err != c.want {

@@ -3,7 +3,6 @@ package jsapi
 import (
 	"bytes"
 	"fmt"
-	"iter"
 	"reflect"
 	"slices"
 	"strings"
@@ -31,9 +30,19 @@ type StreamScope struct {
 	DuplicatesMax time.Duration  // of the server; 0: no limit
 	Limits        *AccountLimits // nil: none
 	// Others are the streams of the account, possibly including this one.
-	Others iter.Seq[*StreamConfig]
+	Others AccountStreams
 	// Transform reports what is wrong with a transform of subjects.
 	Transform func(source, destination string) error
+}
+
+// AccountStreams finds the streams of an account. No two of them have the same name.
+type AccountStreams interface {
+	// Named returns a stream, or nil.
+	Named(name string) *StreamConfig
+	// Overlapping returns the streams with a subject that overlaps one of the given ones.
+	Overlapping(subjects []string) []*StreamConfig
+	// Count returns how many streams have a number of replicas; for 0, how many streams there are.
+	Count(replicas int) int
 }
 
 func (s *StreamScope) pedantic(text string) *Error {
@@ -420,11 +429,13 @@ func streamCount(c *StreamConfig, scope *StreamScope) *Error {
 	if limits == nil || limits.MaxStreams <= 0 || scope.Others == nil {
 		return nil
 	}
-	n := 0
-	for other := range scope.Others {
-		if other.Name != c.Name && (len(scope.Limits.Tiers) == 0 || TierOf(other.Replicas) == TierOf(c.Replicas)) {
-			n++
-		}
+	tier := 0
+	if len(scope.Limits.Tiers) > 0 {
+		tier = max(1, c.Replicas)
+	}
+	n := scope.Others.Count(tier)
+	if old := scope.stream(c.Name); old != nil && (tier == 0 || max(1, old.Replicas) == tier) {
+		n--
 	}
 	if n >= limits.MaxStreams {
 		return ErrMaximumStreamsLimit
@@ -445,16 +456,9 @@ func streamAmongOthers(c *StreamConfig, scope *StreamScope) *Error {
 	if scope.Others == nil {
 		return nil
 	}
-	for other := range scope.Others {
-		if other.Name == c.Name {
-			continue
-		}
-		for _, a := range c.Subjects {
-			for _, b := range other.Subjects {
-				if subject.Overlap(a, b) {
-					return ErrStreamSubjectOverlap
-				}
-			}
+	for _, other := range scope.Others.Overlapping(c.Subjects) {
+		if other.Name != c.Name {
+			return ErrStreamSubjectOverlap
 		}
 	}
 	return nil
