@@ -44,7 +44,10 @@ type Groups struct {
 	byID  map[journal.ID]*Log
 	awake map[*Log]bool
 	up    map[Node]int // the servers that are up, and how many of their audits are missing
-	news  []news       // that the groups do not know yet
+	// sleeping has the groups that are not awake, by the server of their leader. Neither leader nor term changes while
+	// a group sleeps.
+	sleeping map[Node]map[*Log]led
+	news     []news // that the groups do not know yet
 
 	full   atomic.Bool                   // the journal refuses messages
 	unfit  atomic.Pointer[map[Node]bool] // see SetUnfit
@@ -55,7 +58,7 @@ type Groups struct {
 
 // New starts the clock.
 func New(o Options) *Groups {
-	gs := &Groups{o: o, byID: map[journal.ID]*Log{}, awake: map[*Log]bool{}, up: map[Node]int{}}
+	gs := &Groups{o: o, byID: map[journal.ID]*Log{}, awake: map[*Log]bool{}, sleeping: map[Node]map[*Log]led{}, up: map[Node]int{}}
 	gs.unfit.Store(new(map[Node]bool))
 	o.Tasks.Go("consensus clock", func(ctx context.Context) {
 		t := time.NewTicker(tick)
@@ -151,7 +154,8 @@ type Log struct {
 	journal *journal.Group
 	before  uint64 // entries up to this index do not belong to the group
 
-	servers atomic.Pointer[map[Node]Node]
+	servers     atomic.Pointer[map[Node]Node]
+	sleepsUnder Node // its key in Groups.sleeping; guarded by the lock of the groups
 
 	mu      sync.Mutex // held during a step, and while its effects are carried out
 	group   *Group
@@ -217,6 +221,7 @@ func (gs *Groups) Open(id journal.ID, saved Saved, owner Owner) (*Log, error) {
 	l.stopped, l.suspended, l.kept, l.asleep, l.backlog, l.outOfSpace = false, false, kept{}, false, nil, false
 	gs.mu.Lock()
 	gs.byID[id] = l
+	l.unlist()
 	gs.awake[l] = true
 	gs.mu.Unlock()
 	return l, nil
@@ -380,7 +385,7 @@ func (l *Log) stop() {
 	l.mu.Unlock()
 	l.groups.mu.Lock()
 	defer l.groups.mu.Unlock()
-	delete(l.groups.awake, l)
+	l.unlist()
 	if l.groups.byID[l.id] == l {
 		delete(l.groups.byID, l.id)
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
+	"maps"
 	"slices"
 
 	"dunlin/internal/engine/journal"
@@ -148,11 +149,46 @@ func (l *Log) noteSleep() {
 	l.asleep = !l.asleep
 	l.groups.mu.Lock()
 	defer l.groups.mu.Unlock()
-	if l.asleep {
-		delete(l.groups.awake, l)
-	} else {
+	if l.unlist(); !l.asleep {
 		l.groups.awake[l] = true
+		return
 	}
+	if l.sleepsUnder = ledHere; !l.group.leads {
+		l.sleepsUnder = l.Server(l.group.leader)
+	}
+	if l.groups.sleeping[l.sleepsUnder] == nil {
+		l.groups.sleeping[l.sleepsUnder] = map[*Log]led{}
+	}
+	l.groups.sleeping[l.sleepsUnder][l] = led{l.id, l.group.leading().term}
+}
+
+// ledHere stands for this server in Groups.sleeping.
+const ledHere Node = 0
+
+// unlist removes the group from the awake and the sleeping ones. The caller holds the lock of the groups.
+func (l *Log) unlist() {
+	delete(l.groups.awake, l)
+	delete(l.groups.sleeping[l.sleepsUnder], l)
+}
+
+// mayLead lists the groups that are awake, or that this server led when they fell asleep.
+func (gs *Groups) mayLead() []*Log {
+	gs.mu.RLock()
+	defer gs.mu.RUnlock()
+	return slices.AppendSeq(slices.Collect(maps.Keys(gs.awake)), maps.Keys(gs.sleeping[ledHere]))
+}
+
+// misled lists the sleeping followers of a server within a range of groups, unless the server leads in their term.
+func (gs *Groups) misled(server Node, from, to journal.ID, leads map[journal.ID]uint64) (list []*Log) {
+	gs.mu.RLock()
+	defer gs.mu.RUnlock()
+	for l, expected := range gs.sleeping[server] {
+		if expected.id >= from && expected.id <= to && leads[expected.id] != expected.term {
+			list = append(list, l)
+		}
+	}
+	slices.SortFunc(list, func(a, b *Log) int { return cmp.Compare(a.id, b.id) })
+	return list
 }
 
 // isUp reports whether the server of another replica is up.
@@ -186,7 +222,7 @@ type led struct {
 // its number and the term, each a uint64.
 func (gs *Groups) audit() {
 	var list []led
-	for _, l := range gs.all() {
+	for _, l := range gs.mayLead() {
 		l.mu.Lock()
 		if l.group.leads && !l.stopped {
 			list = append(list, led{l.id, l.group.raft.BasicStatus().GetTerm()})
@@ -252,10 +288,7 @@ func (gs *Groups) audited(text []byte) error {
 	for rest := text[24:]; len(rest) > 0; rest = rest[16:] {
 		leads[journal.ID(u(rest))] = u(rest[8:])
 	}
-	for _, l := range gs.all() {
-		if l.id < from || l.id > to {
-			continue
-		}
+	for _, l := range gs.misled(server, from, to, leads) {
 		l.step(func() (Effects, error) {
 			if g := l.group; !g.asleep || g.leads || l.Server(g.Leader()) != server || leads[l.id] == g.raft.BasicStatus().GetTerm() {
 				return Effects{}, nil

@@ -3,6 +3,7 @@ package consensus
 import (
 	"log/slog"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -173,6 +174,47 @@ func TestIdleGroupsSleep(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		if awake := f.awake(); awake > 0 {
 			t.Errorf("%d replicas are awake", awake)
+		}
+		for self := range f.ships {
+			f.kill(self)
+		}
+	})
+}
+
+// TestAuditFindsGroupsWithoutLeader: an audit only involves the sleeping followers whose leader has stopped, although its
+// server is up.
+func TestAuditFindsGroupsWithoutLeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const groups = 20
+		f := &fleet{t: t, ships: map[Node]*ship{}}
+		for self := range Node(3) {
+			f.start(self+1, slices.Repeat([][]Node{{11, 12, 13}}, groups))
+		}
+		f.each(func(self Node, s *ship) {
+			for other := range Node(3) {
+				if other+1 != self {
+					s.groups.Up(other + 1)
+				}
+			}
+		})
+		time.Sleep(15 * time.Second)
+		f.each(func(self Node, s *ship) {
+			leads := map[journal.ID]uint64{}
+			for _, l := range s.groups.mayLead() {
+				leads[l.id] = l.Term()
+			}
+			if list := f.ships[1+self%3].groups.misled(self, 0, ^journal.ID(0), leads); len(list) > 0 {
+				t.Errorf("the audit of server %d disturbs %d groups", self, len(list))
+			}
+			for n := range groups / 2 {
+				if s.leads[n].Swap(0) > 0 {
+					s.logs[n].Leave()
+				}
+			}
+		})
+		time.Sleep((auditTicks + 4*electionTicks) * tick)
+		if led := f.led(groups); led < groups {
+			t.Errorf("%d of %d groups have a leader", led, groups)
 		}
 		for self := range f.ships {
 			f.kill(self)
