@@ -3,7 +3,8 @@
 // Owns: the only go statement of the product (internal/archtest checks that), the count of goroutines in a group, and
 // the context that asks a group to end.
 //
-// Await lets a goroutine wait for a condition without polling. The code that changes it notifies a Signal.
+// Await lets a goroutine wait for a condition without polling. The code that changes it notifies a Signal. A
+// Worklist tells a periodic task which of many items need it.
 //
 // Does not own: what the goroutines do, how they are unblocked (a reader waiting for a socket ends when the socket is
 // closed, not when its context is cancelled), or timers, apart from the functions they run (Run).

@@ -34,7 +34,7 @@ func (e *Engine) joinCluster() error {
 	e.env.Join(n, m)
 	e.api.Join(m)
 	peerrpc.Serve(n, "behind", e.answerBehind)
-	stored := &storedExchange{env: e.env, sent: map[consensus.Node]storedReport{}, received: map[consensus.Node]storedReport{}}
+	stored := newStoredExchange(e.env)
 	peerrpc.Serve(n, "stored", stored.receive)
 	e.tasks.Go("stored bytes", stored.run)
 	e.tasks.Go("rebalance", (&rebalancer{Engine: e, since: map[consensus.Node]time.Time{}, transfers: map[*partition.Partition]leaderTransfer{}}).run)

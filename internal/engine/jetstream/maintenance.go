@@ -53,7 +53,7 @@ func (rc *reconciler) adviseLeader(g *metagroup.Group, advised uint64) uint64 {
 
 // reconcileMembers changes the members of the groups that this server leads, if the metadata specifies others.
 func (rc *reconciler) reconcileMembers(ctx context.Context, g *metagroup.Group) {
-	changing := rc.env.Select(func(p *partition.Partition) bool { return p.IsLeader() && p.Replicated() && !p.Group.MembersSettled() })
+	changing := rc.env.SelectUnsettled(func(p *partition.Partition) bool { return p.IsLeader() && p.Replicated() && !p.Group.MembersSettled() })
 	noQuorum := false // the meta group has no majority
 	for _, p := range changing {
 		a := p.Assignment()

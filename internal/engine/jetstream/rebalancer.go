@@ -37,6 +37,13 @@ type rebalancer struct {
 	*Engine
 	since     map[consensus.Node]time.Time // since when each server has been able to lead
 	transfers map[*partition.Partition]leaderTransfer
+	balanced  balance // the last situation in which there was nothing to hand over
+}
+
+// balance identifies everything on which the distribution of leaders depends.
+type balance struct {
+	changes uint64 // see partition.Env.Changes
+	ready   []consensus.Node
 }
 
 func (rb *rebalancer) run(ctx context.Context) {
@@ -56,7 +63,19 @@ func (rb *rebalancer) run(ctx context.Context) {
 		}
 		rb.since = since
 		maps.DeleteFunc(rb.transfers, func(_ *partition.Partition, t leaderTransfer) bool { return time.Since(t.at) > transferBackoff })
-		rb.transferLeaders()
+		rb.rebalance()
+	}
+}
+
+// rebalance counts the leaders, unless they were even the last time and nothing has changed since.
+func (rb *rebalancer) rebalance() {
+	now := balance{rb.env.Changes(), slices.Sorted(maps.Keys(rb.since))}
+	now.ready = slices.DeleteFunc(now.ready, func(node consensus.Node) bool { return !rb.isReady(node) })
+	if now.changes == rb.balanced.changes && slices.Equal(now.ready, rb.balanced.ready) {
+		return
+	}
+	if even := rb.transferLeaders(); even {
+		rb.balanced = now
 	}
 }
 
@@ -79,7 +98,8 @@ func (rb *rebalancer) transfer(p *partition.Partition, node consensus.Node) bool
 }
 
 // transferLeaders hands over some streams to each server that leads fewer of the streams that it shares with this one.
-func (rb *rebalancer) transferLeaders() {
+// It returns true if there is no such server.
+func (rb *rebalancer) transferLeaders() (even bool) {
 	own, theirs := map[consensus.Node][]*partition.Partition{}, map[consensus.Node]int{}
 	for _, t := range rb.env.Enabled() {
 		for _, p := range t.Partitions() {
@@ -99,12 +119,13 @@ func (rb *rebalancer) transferLeaders() {
 			}
 		}
 	}
-	given := map[*partition.Partition]bool{}
+	given, even := map[*partition.Partition]bool{}, true
 	for node, list := range own {
 		n := placement.Excess(len(list), theirs[node])
 		if n == 0 || !rb.isReady(node) {
 			continue
 		}
+		even = false
 		// Idle streams come first: clients will not notice.
 		for _, p := range append(slices.DeleteFunc(slices.Clone(list), func(p *partition.Partition) bool { return !p.IsIdle() }), list...) {
 			if n > 0 && !given[p] && rb.transfer(p, node) {
@@ -113,4 +134,5 @@ func (rb *rebalancer) transferLeaders() {
 			}
 		}
 	}
+	return even
 }

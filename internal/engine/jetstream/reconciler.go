@@ -227,7 +227,7 @@ func (rc *reconciler) rescueStreams(ctx context.Context, g *metagroup.Group) {
 			continue
 		}
 		maps.DeleteFunc(since, func(p *partition.Partition, _ time.Time) bool { return !lost(p) })
-		for _, p := range rc.env.Select(func(p *partition.Partition) bool { return !p.IsLeader() && p.Log() != nil }) {
+		for _, p := range rc.env.SelectUnsettled(func(p *partition.Partition) bool { return !p.IsLeader() && p.Log() != nil }) {
 			if since[p].IsZero() && lost(p) {
 				since[p] = time.Now()
 			}

@@ -98,7 +98,7 @@ func (bs *batching) addAtomic(w *batch, subject []byte, m *wire.Msg) bool {
 	if bs.due == 0 && bs.open.Len() > 0 {
 		bs.due = now + int64(limits.Timeout)
 	}
-	if whole := a.Whole; whole != nil && len(w.command)+len(whole.Messages) > p.commandLimit() {
+	if whole := a.Whole; whole != nil && len(w.command)+len(whole.Messages) > in.commandLimit() {
 		a.Refused = jsapi.ErrStreamTooManyRequests // it would fit into a command of its own
 		whole.Free()
 	} else if whole != nil {

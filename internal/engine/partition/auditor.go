@@ -38,13 +38,14 @@ type auditor struct {
 	answered uint64     // the index of the last answer; 0 after a snapshot was installed
 }
 
-// Audit makes the leaders on this server compare their replicas.
+// Audit makes the leaders on this server compare their replicas, if they have applied anything since the last call.
 func (e *Env) Audit() {
-	for _, p := range e.Select(func(p *Partition) bool {
-		return p.IsLeader() && p.Log() != nil && p.checkpointer.idleDetail.Load() == nil
-	}) {
-		p.enqueue(nil, op{run: p.auditor.start, refuse: func(*jsapi.Error) {}, passive: true})
-	}
+	e.worklists.unaudited.Drain(func(p *Partition) bool {
+		if p.IsLeader() && p.Log() != nil && p.checkpointer.idleDetail.Load() == nil && e.IsOpen(p) {
+			p.enqueue(nil, op{run: p.auditor.start, refuse: func(*jsapi.Error) {}, passive: true})
+		}
+		return false
+	})
 }
 
 // receiveAudit handles a request for a replica's digest, an answer or a verdict.

@@ -68,6 +68,7 @@ type Env struct {
 	scheduler   *clock.Scheduler[*Partition]
 	writers     chan struct{} // has a slot for each checkpoint that may be written at the same time
 	openBatches openBatches
+	worklists   worklists
 	copier      *catchup.Copier // nil outside a cluster
 	reclaimed   atomic.Int64    // when Reclaim last ran
 
@@ -156,16 +157,6 @@ func (e *Env) Select(matches func(*Partition) bool) (list []*Partition) {
 		}
 	}
 	return list
-}
-
-// WatchLeaders looks after the partitions that have lost their leader. It is called periodically.
-func (e *Env) WatchLeaders() {
-	for _, p := range e.Select(func(p *Partition) bool { return p.advisories.lostAt.Load() != 0 }) {
-		p.advisories.quorumLost()
-	}
-	for _, p := range e.Select(func(p *Partition) bool { return !p.IsLeader() && p.Assignment().Config.AllowDirect }) {
-		p.directGets.coverForLeader()
-	}
 }
 
 // Enabled returns the accounts that may have streams, sorted by name.

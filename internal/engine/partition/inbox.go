@@ -51,8 +51,8 @@ const commandBytesMax = journal.BodyMax / 2
 
 // commandLimit is the size that a command with messages must not exceed, apart from a few bytes of lengths. Without
 // replicas, the log decides.
-func (p *Partition) commandLimit() int {
-	if p.Replicated() {
+func (in *inbox) commandLimit() int {
+	if in.p.Replicated() {
 		return consensus.CommandMax - 1<<10
 	}
 	return math.MaxInt
@@ -216,7 +216,7 @@ func (in *inbox) Deliver(run []wire.Msg, sub *sublist.Sub, b *sublist.Batch) int
 	if in.closed {
 		return 0
 	}
-	w, fast, limit := in.currentBatch(), fastRun{}, p.commandLimit()
+	w, fast, limit := in.currentBatch(), fastRun{}, in.commandLimit()
 	for i := range run {
 		m := &run[i]
 		size := len(m.Subject) + len(m.Body)

@@ -34,7 +34,10 @@ func (g *Group) LedElsewhere() bool {
 }
 
 // LeaderChanged implements consensus.Watcher.
-func (p *Partition) LeaderChanged() { p.Changes.Notify() }
+func (p *Partition) LeaderChanged() {
+	p.listing.noteChange()
+	p.Changes.Notify()
+}
 
 // Accepts reports whether this server leads the partition, and is not handing it over.
 func (p *Partition) Accepts() bool { return p.IsLeader() && !p.handingOver.Load() }

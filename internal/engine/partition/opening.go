@@ -102,6 +102,7 @@ func (p *Partition) join(applied journal.Position, members consensus.Members, ow
 		return nil, err // not an interface that contains nil
 	}
 	p.log.Store(l)
+	p.listing.noteChange()
 	return l, nil
 }
 

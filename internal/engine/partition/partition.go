@@ -36,6 +36,7 @@ type Partition struct {
 	handingOver atomic.Bool                   // whether the leader refuses new work, because another server should lead
 	// Changes is notified when the leader changes, a hand-over ends, or settings are applied.
 	Changes  task.Signal
+	listing  listing
 	deadline clock.Deadline // belongs to the scheduler
 
 	replica *replica.Replica
@@ -70,7 +71,7 @@ type replicaHost struct {
 func (p *Partition) connectParts() *Partition {
 	p.inbox.p, p.batching.p, p.loop.p, p.out.p, p.reader.p, p.directGets.p = p, p, p, p, p, p
 	p.settings.p, p.checkpointer.p, p.snapshots.p, p.auditor.p, p.advisories.p = p, p, p, p, p
-	p.Group.p, p.subs.p = p, p
+	p.Group.p, p.subs.p, p.listing.p = p, p, p
 	p.inbox.drained.L, p.inbox.woken.L = &p.inbox.mu, &p.inbox.mu
 	return p
 }
@@ -128,6 +129,7 @@ func (p *Partition) Changed(before, now replica.State, err error) {
 // setTerm makes the stream lead in a term, or follow if the term is 0.
 func (p *Partition) setTerm(term uint64) {
 	defer p.Changes.Notify()
+	defer p.listing.noteChange()
 	p.stepDown(consumer.LeadershipChange, jsapi.ErrClusterNotAvail)
 	if term > 0 {
 		p.Group.ledIn.Store(term)

@@ -71,6 +71,7 @@ func (s *ingestSubs) resubscribe() {
 	p.directGets.mu.Unlock()
 	s.subscribe(p.Assignment().Config.Subjects)
 	p.directGets.updateSubs()
+	p.listing.noteChange()
 }
 
 // serve makes the stream receive messages according to its configuration.

@@ -73,6 +73,7 @@ func (t *Tenant) Close() {
 		t.mu.Lock()
 		t.reindex(p, nil)
 		t.mu.Unlock()
+		p.listing.noteChange()
 		p.subs.unsubscribe()
 		done := make(chan struct{})
 		leave := func() {
@@ -98,6 +99,7 @@ func (t *Tenant) Add(p *Partition) {
 	t.Env.mu.Lock()
 	t.Env.byID[p.ID] = p
 	t.Env.mu.Unlock()
+	p.listing.noteChange()
 	p.serve(p.Assignment().Config)
 	if n := t.Env.Net; n != nil {
 		n.Changed.Notify()
@@ -113,6 +115,7 @@ func (t *Tenant) Forget(p *Partition) {
 	t.Env.mu.Lock()
 	delete(t.Env.byID, p.ID)
 	t.Env.mu.Unlock()
+	p.listing.noteChange()
 }
 
 // assign gives a partition its next assignment.
@@ -120,6 +123,7 @@ func (t *Tenant) assign(p *Partition, a *meta.Assignment) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	p.assignment.Store(a)
+	p.listing.noteChange()
 	if t.index.Get(p.ID) != nil {
 		t.reindex(p, a)
 	}

@@ -8,6 +8,7 @@ func (p *Partition) updateUsage() {
 	p.Tenant.Quota.Count(&p.Usage, p.Assignment().Config, msgs, bytes)
 	p.Usage.Last.Store(p.replica.Store.Last())
 	p.Usage.Consumers.Store(int64(p.replica.Consumers.Count()))
+	p.listing.noteApplied()
 }
 
 // allowance is how many bytes the stream may hold, unless the account's other streams shrink. near is false while the
