@@ -66,6 +66,28 @@ func (l *Log) Rest(after uint64, take func(at journal.Position, body []byte)) er
 	return nil
 }
 
+// Replay calls take for the commands after one index and up to another, which were applied and not released. The group
+// continues in the meantime.
+func (l *Log) Replay(after, upTo uint64, take func(body []byte) error) error {
+	disk := journalDisk{journal: l.groups.o.Journal, id: l.id}
+	for after < upTo {
+		list, err := disk.Read(after+1, upTo+1, entriesBytes)
+		if err != nil {
+			return err
+		}
+		for _, e := range list {
+			if e.Kind == kindMembers || len(e.Body) == 0 {
+				continue
+			}
+			if err := take(e.Body); err != nil {
+				return err
+			}
+		}
+		after += uint64(len(list))
+	}
+	return nil
+}
+
 // Last is the last entry that this server has.
 func (l *Log) Last() journal.Position {
 	l.mu.Lock()

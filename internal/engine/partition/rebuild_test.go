@@ -6,6 +6,8 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"dunlin/internal/base/disk"
 	"dunlin/internal/proto/jsapi"
@@ -80,4 +82,39 @@ func TestSegmentsThatCannotBeSynced(t *testing.T) {
 		t.Errorf("log: %q", log.Lines())
 	}
 	w.Stop()
+}
+
+// TestReplicatedSegmentsThatCannotBeSynced: the commands that are replayed are entries of a Raft group, among them the
+// empty one of an election and a change of members.
+func TestReplicatedSegmentsThatCannotBeSynced(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		log := &testkit.Log{}
+		f := streamtest.NewCluster(t, func(c *streamtest.Cluster) { c.Options = streamtest.LogTo(log) })
+		f.Create(`{"name":"S","subjects":["s"],"num_replicas":2}`)
+		f.Expect("$JS.API.CONSUMER.DURABLE.CREATE.S.c", `{"stream_name":"S","config":{"durable_name":"c"}}`, `"name":"c"`)
+		_, leader := f.Expect("s", "first", `"seq":1`)
+		f.Expect("$JS.API.STREAM.UPDATE.S", `{"name":"S","subjects":["s"],"num_replicas":3}`, `"config"`)
+		f.AwaitReplicas("S", 1, "S1", "S2", "S3")
+		f.Expect("s", "second", `"seq":2`)
+		fs := f.All()[leader].FS
+		fs.Forget()
+		fs.Script(func(op disk.Op, name string) error {
+			if op == disk.OpSync && strings.HasSuffix(name, ".seg") {
+				return syscall.ENOSPC
+			}
+			return nil
+		})
+		time.Sleep(90 * time.Second) // until a checkpoint is due
+		if log.Count(`Stream "S" has replayed the journal`) == 0 || log.Count("is offline") > 0 {
+			t.Fatalf("log: %q", log.Lines())
+		}
+		fs.Script(nil)
+		f.Expect("s", "third", `"seq":3`)
+		time.Sleep(2 * time.Minute)
+		f.Start(leader, f.Kill(leader))
+		makeLeader(f, leader)
+		if list, _ := f.Messages(); strings.Join(list, " ") != "first second third" {
+			t.Errorf("the stream has %q", list)
+		}
+	})
 }

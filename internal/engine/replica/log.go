@@ -1,6 +1,9 @@
 package replica
 
 import (
+	"cmp"
+	"errors"
+
 	"dunlin/internal/engine/consensus"
 	"dunlin/internal/engine/journal"
 )
@@ -15,6 +18,8 @@ type Log interface {
 	Propose(body []byte, kind journal.Kind) (journal.Position, error)
 	// Release reports that a checkpoint includes everything up to an index.
 	Release(upTo uint64)
+	// Replay calls take for the commands after one index and up to another, which were applied and not released.
+	Replay(after, upTo uint64, take func(body []byte) error) error
 	// Erase overwrites the matching commands up to an index, and returns when that is durable. They have been released.
 	Erase(upTo uint64, matches func(command []byte) bool) error
 	// Leave ends the owner's part. It is no longer called.
@@ -62,6 +67,16 @@ func (l *journalLog) Propose(body []byte, kind journal.Kind) (journal.Position, 
 	return l.group.Propose(kind, body)
 }
 
+func (l *journalLog) Replay(after, upTo uint64, take func(body []byte) error) (failed error) {
+	err := l.journal.ReadFrom(l.id, after+1, func(at journal.Position, _ journal.Kind, body []byte) bool {
+		if at.Index <= upTo && len(body) > 0 {
+			failed = take(body)
+		}
+		return at.Index < upTo && failed == nil
+	})
+	return cmp.Or(err, failed)
+}
+
 func (l *journalLog) Release(upTo uint64) { l.group.Release(upTo) }
 func (l *journalLog) Erase(upTo uint64, matches func([]byte) bool) error {
 	return l.journal.Erase(l.id, upTo, matches)
@@ -90,6 +105,8 @@ func (l *memoryLog) Propose(body []byte, _ journal.Kind) (journal.Position, erro
 	l.owner.Committed(l.last, body)
 	return l.last, nil
 }
+
+func (l *memoryLog) Replay(_, _ uint64, _ func([]byte) error) error { return errors.ErrUnsupported }
 
 func (l *memoryLog) Release(uint64)                        {}
 func (l *memoryLog) Erase(uint64, func([]byte) bool) error { return nil }

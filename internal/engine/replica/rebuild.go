@@ -6,11 +6,8 @@ import (
 
 	"dunlin/internal/base/invariant"
 	"dunlin/internal/core/stream"
-	"dunlin/internal/engine/journal"
 	"dunlin/internal/engine/store"
 )
-
-var errReplayed = errors.New("all that was applied is replayed")
 
 // rebuild opens the store again, as after a restart, if a sync of its files has failed because the disk is full: the
 // data that it should have written is lost, even if it is still readable, but the log has it. Consumers and waiting
@@ -36,15 +33,12 @@ func (r *Replica) rebuild(why error) error {
 	fresh.Consumers = Consumers{replica: fresh, ByName: map[string]*Consumer{}}
 	fresh.Machine = stream.New(st, &fresh.Consumers)
 	if err = fresh.restore(saved); err == nil {
-		err = r.o.Journal.Replay(r.o.ID, func(at journal.Position, _ journal.Kind, body []byte) error {
-			if at.Index > r.applied.Index {
-				return errReplayed
-			}
+		err = r.Log.Replay(saved.Applied, r.applied.Index, func(body []byte) error {
 			_, err := fresh.Machine.Apply(body)
 			return err
 		})
 	}
-	if err != nil && !errors.Is(err, errReplayed) {
+	if err != nil {
 		return errors.Join(err, st.Close())
 	}
 	msgs, bytes := st.Held()
