@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -24,8 +25,10 @@ const (
 func (e *Env) Scrub(ctx context.Context) {
 	read := map[journal.ID]time.Time{}
 	for task.Sleep(ctx, scrubFirst) {
+		maps.DeleteFunc(read, func(id journal.ID, _ time.Time) bool { return e.Partition(id) == nil })
 		due := e.Select(func(p *Partition) bool {
-			return p.Assignment().Config.Storage == jsapi.FileStorage && time.Since(read[p.ID]) >= scrubEvery
+			hasFiles := p.Assignment().Config.Storage == jsapi.FileStorage || p.Replicated()
+			return hasFiles && time.Since(read[p.ID]) >= scrubEvery
 		})
 		slices.SortFunc(due, func(a, b *Partition) int { return cmp.Compare(a.ID, b.ID) })
 		for _, p := range due {
@@ -49,7 +52,7 @@ func (p *Partition) scrub(ctx context.Context) {
 		p.enqueue(nil, op{run: func() {
 			next, damage := p.replica.Store.CheckSome(next, scrubBytes)
 			done <- result{next, damage}
-		}, refuse: func(*jsapi.Error) { done <- result{} }})
+		}, refuse: func(*jsapi.Error) { done <- result{} }, anywhere: true})
 		select {
 		case r := <-done:
 			if next = r.next; r.damage != nil {

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 )
@@ -70,7 +71,7 @@ func (s *Store) CheckSome(from uint64, bytes int) (next uint64, err error) {
 	for bytes > 0 {
 		m, ok := s.Next(nil, from)
 		if !ok {
-			return 0, err
+			return 0, cmp.Or(err, s.err)
 		}
 		if _, _, damage := s.Load(m.Seq); err == nil {
 			err = damage
