@@ -133,7 +133,7 @@ func (c *Copier) install(ctx context.Context, s Stream, into *replica.Copy, at j
 			return errors.Join(err, into.Discard())
 		}
 	}
-	err = s.Use(func(*replica.Replica) error { return into.Hold() })
+	err = s.Use(into.Hold)
 	if err == nil {
 		err = into.Install(at, rest)
 	}

@@ -110,6 +110,8 @@ const suspendLook = 10 * time.Millisecond
 // state that was copied up to a position. If the log has already reached that position, it continues, and the result is
 // false: the copy is not needed, and its sender may assume that this server has it.
 func (l *Log) Suspend(ctx context.Context, at journal.Position) (needed bool, err error) {
+	l.suspending.Add(1) // under load, there would always be another write to wait for
+	defer l.suspending.Add(-1)
 	for ctx.Err() == nil {
 		done, needed, err := l.suspend(at)
 		if done {
@@ -128,6 +130,8 @@ func (l *Log) suspend(at journal.Position) (done, needed bool, err error) {
 	l.queue.Lock()
 	defer l.queue.Unlock()
 	switch {
+	case l.suspended: // the group could not be opened again yet
+		return true, true, nil
 	case l.stopped:
 		return true, false, errStopped
 	case l.group.raft.BasicStatus().GetCommit() >= at.Index, l.groups.o.Journal.Term(l.id, at.Index) == at.Term:

@@ -171,7 +171,8 @@ type Log struct {
 	ledAt   time.Time // when it replaced the previous one
 	// suspended: it is stopped until the group is opened again.
 	suspended  bool
-	ownerUnfit bool // see SetUnfit
+	suspending atomic.Int32 // how many calls of Suspend are waiting
+	ownerUnfit bool         // see SetUnfit
 
 	unapplied  *Unapplied
 	awaitsRoom bool // a goroutine will flush the backlog when the journal is less busy
@@ -368,6 +369,7 @@ func (l *Log) Drop() {
 	l.stop()
 	l.groups.o.Journal.Drop(l.id)
 	_ = l.groups.o.Votes.put(l.id, promise{}, func() {}) // otherwise the next replica here replaces it
+	_ = l.groups.o.Votes.put(checkpointKey(l.id), promise{}, func() {})
 }
 
 // Leave stops this server from taking part, for now.

@@ -76,7 +76,7 @@ func (l *Log) countUnapplied() {
 func (l *Log) hasRoom(frameBytes int) bool {
 	own, limit := l.unapplied.bytes.Load(), cmp.Or(l.groups.o.UnappliedMax, unappliedMax)
 	switch {
-	case l.outOfSpace:
+	case l.outOfSpace, l.suspending.Load() > 0:
 		return false
 	case own+int64(frameBytes) <= smallBytes:
 		return true

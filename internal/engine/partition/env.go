@@ -206,9 +206,13 @@ func (e *Env) PublicText(err error) string {
 
 // ReplicaOptions returns the options for the replica of a stream on this server.
 func (e *Env) ReplicaOptions(a *meta.Assignment) replica.Options {
+	var checkpointed uint64
+	if e.Net != nil && a.InitialVoters != nil && a.ReplicaOn(e.Net.Self) != nil {
+		checkpointed = e.Net.Groups.Checkpointed(a.ID, a.ReplicaOn(e.Net.Self).Number)
+	}
 	return replica.Options{
 		ID: a.ID, Name: a.Config.Name, Config: a.Config, FS: e.Quota.Files, Dir: catalog.MessagesDir(e.Dir, a.ID), SegmentBytes: e.SegmentBytes,
-		Journal: e.Journal, SyncInterval: e.SyncInterval > 0, Tasks: e.Tasks, Writers: e.writers, Log: e.Log,
+		Journal: e.Journal, SyncInterval: e.SyncInterval > 0, Tasks: e.Tasks, Writers: e.writers, Log: e.Log, Checkpointed: checkpointed,
 	}
 }
 

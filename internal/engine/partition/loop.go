@@ -117,13 +117,12 @@ func (lp *loop) step() bool {
 	} else if lp.handle(now); !p.declines() {
 		lp.deliverAll(now)
 	}
-	if p.ended != nil {
+	if p.repairer.checkStore(now); p.ended != nil {
 		p.stepDown(consumer.LeadershipChange, p.ended)
 	}
 	p.out.pub.FlushAll()
 	p.out.pub.Slow, p.out.pub.SlowBy = nil, 0 // consumers have their own flow control
 	if p.ended == nil {
-		p.snapshots.handleDamage(now)
 		p.checkpointer.save(now)
 		lp.schedule()
 	}

@@ -55,6 +55,7 @@ type Partition struct {
 	settings     settings
 	checkpointer checkpointer
 	snapshots    snapshots
+	repairer     repairer
 	auditor      auditor
 	advisories   advisories
 }
@@ -71,7 +72,7 @@ type replicaHost struct {
 func (p *Partition) connectParts() *Partition {
 	p.inbox.p, p.batching.p, p.loop.p, p.out.p, p.reader.p, p.directGets.p = p, p, p, p, p, p
 	p.settings.p, p.checkpointer.p, p.snapshots.p, p.auditor.p, p.advisories.p = p, p, p, p, p
-	p.Group.p, p.subs.p, p.listing.p = p, p, p
+	p.Group.p, p.subs.p, p.listing.p, p.repairer.p = p, p, p, p
 	p.inbox.drained.L, p.inbox.woken.L = &p.inbox.mu, &p.inbox.mu
 	return p
 }
@@ -120,9 +121,7 @@ func (p *Partition) Changed(before, now replica.State, err error) {
 		p.ended = jsapi.ErrStreamOfflineReason.With(p.env.PublicText(err))
 		p.fault.Store(p.ended)
 		p.env.scheduler.Set(p, 0)
-		if p.Replicated() && (replica.IsDamage(err) || errors.Is(err, errDiffers)) {
-			p.env.Tasks.Go("repair", p.snapshots.repair)
-		}
+		p.repairer.begin(err)
 	}
 }
 

@@ -1,15 +1,23 @@
 package partition_test
 
 import (
+	"bytes"
 	"fmt"
+	"maps"
 	"path/filepath"
+	"slices"
 	"strings"
+	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"dunlin/internal/base/disk"
+	"dunlin/internal/engine/catalog"
 	"dunlin/internal/engine/consensus"
+	"dunlin/internal/engine/replica"
+	"dunlin/internal/testkit"
 	"dunlin/internal/testkit/streamtest"
 )
 
@@ -140,5 +148,284 @@ func TestDamagedMessageIsRepaired(t *testing.T) {
 			t.Errorf("server 2 has\n%.2000s\nwant\n%.2000s", got, want)
 		}
 		f.KillAll()
+	})
+}
+
+// newLoggedCluster has a stream S with a consumer and 20 messages, in two checkpoints. The journals no longer have them.
+// Server 1 leads.
+func newLoggedCluster(t *testing.T) (*streamtest.Cluster, *testkit.Log) {
+	log := &testkit.Log{}
+	f := streamtest.NewCluster(t, streamtest.WithSmallJournal, func(c *streamtest.Cluster) { c.Options = streamtest.LogTo(log) })
+	f.Create(`{"name":"S","subjects":["s"],"num_replicas":3}`)
+	f.Create(`{"name":"FILLER","num_replicas":3,"max_msgs":1}`)
+	f.Expect("$JS.API.CONSUMER.DURABLE.CREATE.S.c", `{"stream_name":"S","config":{"durable_name":"c"}}`, `"name":"c"`)
+	makeLeader(f, 1)
+	for range 2 {
+		for range 10 {
+			f.Expect("s", strings.Repeat("x", 10_000), `"seq"`)
+		}
+		time.Sleep(3 * time.Minute)
+	}
+	for range 100 {
+		f.Expect("FILLER", strings.Repeat("x", 10_000), `"seq"`)
+		time.Sleep(10 * time.Millisecond)
+	}
+	return f, log
+}
+
+// streamDir is the directory of S.
+func streamDir(f *streamtest.Cluster) string {
+	return catalog.MessagesDir("js", f.All()[1].Engine.Partition("A", "S").ID)
+}
+
+// expectRepaired checks that a server is healthy, and has the same as the others.
+func expectRepaired(f *streamtest.Cluster, self consensus.Node, log *testkit.Log) {
+	f.T.Helper()
+	if fault := f.All()[self].Engine.Health("A", "S", ""); fault != nil {
+		f.T.Fatalf("server %d: %s\nlog: %s", self, fault.Error, strings.Join(log.Lines(), "\n"))
+	}
+	makeLeader(f, 1+self%3)
+	want := describeStream(f)
+	makeLeader(f, self)
+	if got := describeStream(f); got != want {
+		f.T.Errorf("server %d has\n%.2000s\nwant\n%.2000s", self, got, want)
+	}
+}
+
+// harm is something that happens to the first file of a kind in a stream's directory, or to all if kind is empty.
+type harm struct {
+	name, kind string
+	change     func(content []byte) []byte // nil deletes the file
+}
+
+func flipBit(content []byte) []byte {
+	content[len(content)/2] ^= 1
+	return content
+}
+
+func cutInHalf(content []byte) []byte { return content[:len(content)/2] }
+
+var harms = []harm{
+	{"flipped bit in the state", ".state", flipBit},
+	{"truncated state", ".state", cutInHalf},
+	{"state without its last checkpoint", ".state", func(b []byte) []byte { return b[:bytes.LastIndex(b, []byte("\xd0part"))] }},
+	{"deleted state", ".state", nil},
+	{"flipped bit in a segment", ".seg", flipBit},
+	{"truncated segment", ".seg", cutInHalf},
+	{"deleted segment", ".seg", nil},
+	{"deleted directory", "", nil},
+}
+
+// do returns the name and the content of the file, if it still exists.
+func (h harm) do(t *testing.T, fs *disk.Mem, dir string) (name string, content []byte) {
+	t.Helper()
+	if h.kind == "" {
+		if err := replica.RemoveAll(fs, dir); err != nil {
+			t.Fatal(err)
+		}
+		return "", nil
+	}
+	streamtest.EachFile(t, fs, dir, func(file string, b []byte) {
+		if name == "" && strings.HasSuffix(file, h.kind) {
+			name, content = file, b
+		}
+	})
+	var err error
+	if h.change == nil {
+		name, err = "", fs.Remove(name)
+	} else {
+		content = h.change(content)
+		err = disk.Replace(fs, name, content)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return name, content
+}
+
+// TestFollowerRepairsAnyFile: no client reads from the follower.
+func TestFollowerRepairsAnyFile(t *testing.T) {
+	for _, h := range harms {
+		for _, when := range []string{"stopped", "idle"} {
+			t.Run(h.name+" while "+when, func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) { testRepair(t, h, when == "stopped") })
+			})
+		}
+	}
+}
+
+func testRepair(t *testing.T, h harm, stopped bool) {
+	f, log := newLoggedCluster(t)
+	fs := f.All()[2].FS
+	if stopped {
+		fs = f.Kill(2)
+	}
+	name, content := h.do(t, fs, streamDir(f))
+	if stopped {
+		f.Start(2, fs)
+	}
+	switch {
+	case h.name == "flipped bit in a segment":
+		time.Sleep(time.Hour + time.Minute) // until the first scrub
+	case !stopped:
+		f.Expect("s", "wakes the stream", `"seq"`)
+	case f.All()[2].Engine.Health("A", "S", "") == nil && log.Count("was copied") == 0:
+		t.Error("the replica has started with less than it had")
+	}
+	time.Sleep(5 * time.Second)
+	if log.Count(`Stream "S"`, "was copied") != 1 {
+		t.Fatalf("log: %s", strings.Join(log.Lines(), "\n"))
+	}
+	if name != "" {
+		kept, err := disk.Read(fs, name+".damaged")
+		if err != nil || !bytes.Equal(kept, content) || log.Count("is kept as "+name+".damaged") != 1 {
+			t.Errorf("the damaged file was not kept: %v\nlog: %s", err, strings.Join(log.Lines(), "\n"))
+		}
+	}
+	expectRepaired(f, 2, log)
+}
+
+// failFiles makes operations on the files of streams fail, until the result is set to false.
+func failFiles(fs *disk.Mem, err error, ops ...disk.Op) *atomic.Bool {
+	failing := new(atomic.Bool)
+	failing.Store(true)
+	fs.Script(func(op disk.Op, name string) error {
+		if failing.Load() && slices.Contains(ops, op) && strings.Contains(name, "messages") {
+			return err
+		}
+		return nil
+	})
+	return failing
+}
+
+// passingFaults take a replica offline while it wakes, or while it applies commands.
+var passingFaults = []struct {
+	name  string
+	awake bool
+	err   error
+	ops   []disk.Op
+}{
+	{"no file descriptors", false, syscall.EMFILE, []disk.Op{disk.OpOpen, disk.OpCreate}},
+	{"reading fails", false, syscall.EIO, []disk.Op{disk.OpRead}},
+	{"writing fails", true, syscall.EIO, []disk.Op{disk.OpWrite, disk.OpCreate}},
+}
+
+// TestOfflineLeaderHandsOverAndReopens: the stream works in the meantime, and the replica needs no copy.
+func TestOfflineLeaderHandsOverAndReopens(t *testing.T) {
+	for _, c := range passingFaults {
+		t.Run(c.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f, log := newLoggedCluster(t)
+				if makeLeader(f, 1); c.awake {
+					f.Expect("s", "awake", `"seq"`)
+				} else {
+					time.Sleep(3 * time.Minute)
+				}
+				s := f.All()[1]
+				failing := failFiles(s.FS, c.err, c.ops...)
+				s.Ask("s", strings.Repeat("x", 70_000))
+				time.Sleep(time.Second)
+				if log.Count(`"S"`, "is offline") == 0 || s.Engine.Partition("A", "S").IsLeader() {
+					t.Fatalf("the replica is online, or still leads; log: %q", log.Lines())
+				}
+				for range 5 {
+					if _, by := f.Expect("s", "meanwhile", `"seq"`); by == 1 {
+						t.Error("the offline replica has answered")
+					}
+					time.Sleep(time.Second)
+				}
+				failing.Store(false)
+				time.Sleep(11 * time.Second)
+				expectRepaired(f, 1, log)
+				if log.Count("is online again") == 0 || log.Count("was copied") > 0 {
+					t.Errorf("log: %q", log.Lines())
+				}
+			})
+		})
+	}
+}
+
+// TestUnreadableStateIsReplaced: reopening never succeeds, so the replica gets a copy after all.
+func TestUnreadableStateIsReplaced(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f, log := newLoggedCluster(t)
+		fs := f.All()[2].FS
+		state, _ := harm{kind: ".state", change: bytes.Clone}.do(t, fs, streamDir(f))
+		fs.Script(func(op disk.Op, name string) error {
+			if op == disk.OpRead && name == state {
+				return syscall.EIO
+			}
+			return nil
+		})
+		f.Expect("s", "wakes the stream", `"seq"`)
+		time.Sleep(time.Minute)
+		expectRepaired(f, 2, log)
+	})
+}
+
+// TestDeletedFilesAreNoticedByACheckpoint: the stream is busy, and the files that it has open still accept writes.
+func TestDeletedFilesAreNoticedByACheckpoint(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f, log := newLoggedCluster(t)
+		f.Expect("s", "wakes the stream", `"seq"`)
+		time.Sleep(time.Second)
+		harm{kind: ".state"}.do(t, f.All()[2].FS, streamDir(f))
+		time.Sleep(90 * time.Second)
+		if log.Count(`Stream "S"`, "was copied") != 1 {
+			t.Fatalf("log: %s", strings.Join(log.Lines(), "\n"))
+		}
+		expectRepaired(f, 2, log)
+	})
+}
+
+// TestUnreplicatedStreamReopens: it has everything that was acknowledged, and its consumer continues.
+func TestUnreplicatedStreamReopens(t *testing.T) {
+	for _, c := range passingFaults {
+		t.Run(c.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := streamtest.Start(t, disk.NewMem())
+				defer func() { w.Stop() }()
+				w.API("STREAM.CREATE.S", `{"name":"S","subjects":["s"]}`, nil)
+				w.API("CONSUMER.CREATE.S.c", `{"stream_name":"S","config":{"durable_name":"c","ack_policy":"explicit"}}`, nil)
+				if w.Call("s", "first"); !c.awake {
+					time.Sleep(3 * time.Minute)
+				}
+				failing := failFiles(w.FS, c.err, c.ops...)
+				if answer := w.Call("s", strings.Repeat("x", 70_000)); !strings.Contains(answer, "error") {
+					t.Fatal(answer)
+				}
+				time.Sleep(5 * time.Second)
+				failing.Store(false)
+				time.Sleep(11 * time.Second)
+				if answer := w.Call("s", "second"); strings.Contains(answer, "error") {
+					t.Fatal(answer)
+				}
+				n := int(w.StreamInfo("S").State.Msgs)
+				if got := w.Pull(n); got["first"] == "" || got["second"] == "" {
+					t.Errorf("the consumer has delivered %.100q", slices.Collect(maps.Keys(got)))
+				}
+				w = w.Kill()
+				w.AwaitMessages("S", uint64(n))
+			})
+		})
+	}
+}
+
+// TestUnreplicatedStreamDoesNotReopenWithLess: its files were deleted while it was offline.
+func TestUnreplicatedStreamDoesNotReopenWithLess(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := streamtest.Start(t, disk.NewMem())
+		defer w.Stop()
+		w.API("STREAM.CREATE.S", `{"name":"S","subjects":["s"]}`, nil)
+		w.Call("s", "first")
+		time.Sleep(3 * time.Minute)
+		failing := failFiles(w.FS, syscall.EMFILE, disk.OpOpen)
+		w.Call("s", "refused")
+		failing.Store(false)
+		harm{}.do(t, w.FS, catalog.MessagesDir("js", w.Engine.Partition("A", "S").ID))
+		time.Sleep(time.Minute)
+		if answer := w.Call("s", "second"); !strings.Contains(answer, "is missing") {
+			t.Error(answer)
+		}
 	})
 }

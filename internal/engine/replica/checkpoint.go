@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 
 	"dunlin/internal/base/disk"
+	"dunlin/internal/engine/consensus"
 	"dunlin/internal/engine/store"
 )
 
@@ -106,7 +108,7 @@ func (r *Replica) settleFiles() {
 		<-w.done
 		r.writing = nil
 		if r.Store.Finish(w.Checkpoint, w.err) == nil {
-			r.Log.Release(w.Applied)
+			release(r, w.Applied)
 		} else {
 			r.unsaved = max(r.unsaved, 1) // so that Close tries again
 		}
@@ -128,16 +130,34 @@ func (r *Replica) saved(w *writing) {
 		}
 		return
 	}
+	if r.o.Join != nil && errors.Is(err, fs.ErrNotExist) { // files were deleted, and the other replicas have them
+		r.Fence(err)
+		return
+	}
 	if err != nil {
 		r.postpone(err)
 		return
 	}
-	r.Log.Release(c.Applied)
+	release(r, c.Applied)
 	r.dropKept()
 	r.scrub(c.Applied)
 	if r.again { // the journal may have requested it, and does so only once
 		r.again = false
 		r.Checkpoint()
+	}
+}
+
+// release lets the log forget the commands of a durable checkpoint.
+func release(r *Replica, upTo uint64) {
+	noteCheckpoint(r, upTo)
+	r.Log.Release(upTo)
+}
+
+// noteCheckpoint remembers a durable checkpoint outside the replica's files, so that their loss is noticed.
+func noteCheckpoint(r *Replica, upTo uint64) {
+	r.o.Checkpointed = max(r.o.Checkpointed, upTo)
+	if log, ok := r.Log.(*consensus.Log); ok {
+		log.NoteCheckpoint(upTo)
 	}
 }
 

@@ -213,7 +213,7 @@ func (r *Replica) BeginCopy(base *Base, since uint64) (*Copy, error) {
 	if r.copying != nil && !r.copying.paused {
 		return nil, errCopying
 	}
-	if r.state == Closed || !r.Durable() {
+	if r.state == Closed || r.o.Join == nil {
 		return nil, errNoCopy
 	}
 	if base == nil {
@@ -303,13 +303,23 @@ type savedPart []byte
 // Save implements store.Part.
 func (p savedPart) Save(dst []byte, _ bool) []byte { return append(dst, p...) }
 
-// Hold is called by the replica's goroutine before Install: from then on, the files belong to the copy.
-func (c *Copy) Hold() error {
-	if c.spoiled {
+// Hold is called by the replica's goroutine before Install: from then on, the files belong to the copy. A damaged file
+// is set aside.
+func (c *Copy) Hold(r *Replica) error {
+	if c.spoiled || r.copying != c || r.state == Closed || c.partial && r.state == Offline {
 		return errSpoiled
 	}
-	c.installed = true
-	return nil
+	if c.installed = true; r.state != Offline {
+		return nil
+	}
+	if err := closeStore(r); err != nil {
+		return err
+	}
+	name, err := store.SetAside(c.options, r.cause)
+	if name != "" {
+		r.o.Log.Warn(fmt.Sprintf("A damaged file of stream %q is kept as %s; delete it when you no longer need it", r.o.Name, name))
+	}
+	return err
 }
 
 // Install adds the result of Reading.End, and makes the copy durable: the next Open or Reopen uses it.
@@ -380,29 +390,6 @@ func (r *Replica) EndCopy(c *Copy) {
 	}
 }
 
-// Reopen closes the replica and opens it again, as after a restart: from a copy, if one was installed.
-func (r *Replica) Reopen() error {
-	r.dropCopy()
-	r.settleFiles()
-	if r.Store != nil {
-		if err := r.Store.Close(); err != nil {
-			r.Fence(err)
-			return err
-		}
-	}
-	r.become(Opening, nil)
-	before := r.applied.Index
-	*r = Replica{o: r.o, host: r.host, Log: r.Log}
-	if err := r.begin(); err != nil {
-		return err
-	}
-	if !r.wiped.knows(before) || len(r.wiped.since(before)) > 0 { // the copy has skipped commands that erase
-		r.erasing = append(r.erasing, erasing{index: r.applied.Index, unknown: true})
-	}
-	r.EraseOn()
-	return nil
-}
-
 // writeFiles writes a stream in memory to its folder, from which it is opened when several servers share its log.
 func (r *Replica) writeFiles() (err error) {
 	c := &Copy{options: store.Options{FS: r.o.FS, Dir: r.o.Dir, SegmentBytes: r.o.SegmentBytes}}
@@ -430,10 +417,3 @@ func (r *Replica) writeFiles() (err error) {
 
 // writePiece is how many bytes writeFiles reads at once.
 const writePiece = 1 << 20
-
-// IsDamage reports whether a replica is offline because its files do not contain what was written to them. A copy
-// repairs that.
-func IsDamage(err error) bool {
-	var damage *store.DamageError
-	return errors.As(err, &damage)
-}

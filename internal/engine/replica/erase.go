@@ -126,14 +126,14 @@ func (r *Replica) scrub(upTo uint64) {
 	if len(ready) == 0 {
 		return
 	}
-	log := r.Log
+	log, host := r.Log, r.host // the replica may be reopened in the meantime
 	r.o.Tasks.Go("erase", func(context.Context) {
 		err := log.Erase(upTo, func(command []byte) bool {
 			return stream.Holds(command, func(body []byte) bool {
 				return slices.ContainsFunc(ready, func(e erasing) bool { return e.is(body) })
 			})
 		})
-		r.host.Do(func() { r.erased(ready, err) })
+		host.Do(func() { r.erased(ready, err) })
 	})
 }
 

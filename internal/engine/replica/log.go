@@ -3,6 +3,7 @@ package replica
 import (
 	"cmp"
 	"errors"
+	"sync/atomic"
 
 	"dunlin/internal/engine/consensus"
 	"dunlin/internal/engine/journal"
@@ -46,16 +47,30 @@ type journalLog struct {
 	journal *journal.Journal
 	group   *journal.Group
 	id      journal.ID
+	owner   Owner
+
+	proposed  uint64 // the index of the last command
+	committed atomic.Uint64
 }
+
+// Committed implements journal.Owner.
+func (l *journalLog) Committed(at journal.Position, body []byte) {
+	l.owner.Committed(at, body)
+	l.committed.Store(at.Index)
+}
+
+// Failed implements journal.Owner.
+func (l *journalLog) Failed(err error) { l.owner.Failed(err) }
 
 // JoinJournal joins a group of the journal whose commands up to applied are in a checkpoint, and calls replay for each
 // of the others. When it returns, the owner leads.
 func JoinJournal(j *journal.Journal, id journal.ID, applied uint64, owner Owner, relaxed bool, replay func(at journal.Position, body []byte) error) (Log, error) {
-	group, err := j.Join(id, journal.Position{Index: applied}, owner, relaxed)
+	l := &journalLog{journal: j, id: id, owner: owner}
+	group, err := j.Join(id, journal.Position{Index: applied}, l, relaxed)
 	if err != nil {
 		return nil, err
 	}
-	l := &journalLog{journal: j, group: group, id: id}
+	l.group = group
 	err = group.Replay(func(at journal.Position, _ journal.Kind, body []byte) error { return replay(at, body) })
 	if err == nil {
 		owner.Leads(group.Term())
@@ -64,7 +79,11 @@ func JoinJournal(j *journal.Journal, id journal.ID, applied uint64, owner Owner,
 }
 
 func (l *journalLog) Propose(body []byte, kind journal.Kind) (journal.Position, error) {
-	return l.group.Propose(kind, body)
+	at, err := l.group.Propose(kind, body)
+	if err == nil {
+		l.proposed = at.Index
+	}
+	return at, err
 }
 
 func (l *journalLog) Replay(after, upTo uint64, take func(body []byte) error) (failed error) {

@@ -35,6 +35,10 @@ type Options struct {
 	// in the checkpoint; none if they have not changed yet. Without Join, the journal is the log.
 	Join func(applied journal.Position, members consensus.Members, owner Owner) (Log, error)
 
+	// Checkpointed is the index of the last checkpoint that the replica is known to have written. Files with less are
+	// damaged, unless the log still has the difference.
+	Checkpointed uint64
+
 	// Restored is the content of a new stream in memory; nil: it is empty.
 	Restored *Restoration
 
@@ -76,6 +80,7 @@ type Replica struct {
 	postponed error         // why the last checkpoint that failed did so
 	resting   store.Options // for the store of an idle replica
 	recalled  bool          // there is a file with commands from when the stream was stopped
+	cause     error         // why the replica is offline
 	failed    error         // of the log
 	erasing   []erasing
 	erasures  uint64 // how many commands have removed a message that has to be erased
@@ -104,10 +109,8 @@ func (r *Replica) begin() error {
 	}
 	if r.Log != nil {
 		r.Log.Leave()
-	} else {
-		r.Log = &journalLog{journal: r.o.Journal, id: r.o.ID}
 	}
-	r.Store = nil
+	r.Log, r.Store = &journalLog{journal: r.o.Journal, id: r.o.ID}, nil
 	r.become(Offline, err)
 	return err
 }
@@ -125,9 +128,14 @@ func (r *Replica) open() error {
 		return err
 	}
 	if r.o.Join != nil {
-		r.Log, err = r.o.Join(r.applied, r.members, r.host)
+		log, err := r.o.Join(r.applied, r.members, r.host)
+		if err == nil {
+			r.Log = log
+			noteCheckpoint(r, saved.Applied)
+		}
 		return err
 	}
+	noteCheckpoint(r, saved.Applied)
 	if !r.Durable() {
 		r.Log = newMemoryLog(r.host)
 		return nil
@@ -194,6 +202,10 @@ func (r *Replica) storeOptions() store.Options {
 	}
 	options := store.Options{
 		FS: r.o.FS, Dir: r.o.Dir, SegmentBytes: r.o.SegmentBytes, Goes: r.goes, Compress: r.config().Compression == jsapi.CompressS2,
+	}
+	options.Suffices = func(applied uint64) bool {
+		want, j := r.o.Checkpointed, r.o.Journal
+		return applied >= want || j.Has(r.o.ID, applied+1) && j.Has(r.o.ID, want)
 	}
 	if r.Store != nil { // consumers remember this count
 		options.Removals = r.Store.Removals() + 1
@@ -368,7 +380,7 @@ func (r *Replica) Close() (err error) {
 			err = r.Store.Finish(c, c.Write())
 		}
 		if err == nil {
-			r.Log.Release(r.applied.Index)
+			release(r, r.applied.Index)
 		}
 	}
 	r.Log.Leave()

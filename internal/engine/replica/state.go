@@ -46,7 +46,9 @@ var errClosed = errors.New("the stream was closed")
 func (r *Replica) become(next State, why error) {
 	before := r.state
 	invariant.Check(slices.Contains(follows[before], next), "stream %q becomes %s after %s", r.o.Name, next, before)
-	r.state = next
+	if r.state = next; next == Offline {
+		r.cause = why
+	}
 	if r.Ended() {
 		if why == nil {
 			why = errClosed

@@ -303,8 +303,12 @@ func (c *Checkpoint) goOn() error {
 		return err
 	}
 	if _, err = f.WriteAt(c.block, l.size); err == nil {
-		l.size += int64(len(c.block))
 		err = f.Sync()
+	}
+	if err == nil {
+		l.size += int64(len(c.block))
+	} else {
+		_ = f.Truncate(l.size) // if the store is opened again, it must not rely on a block that may only be in the cache
 	}
 	return errors.Join(err, f.Close())
 }
@@ -340,6 +344,9 @@ func (s *Store) Finish(c *Checkpoint, err error) error {
 	}
 	if c.rewrite != nil {
 		s.finishRewrite(c.rewrite, cmp.Or(err, c.copied))
+	}
+	if damage := new(DamageError); errors.As(c.copied, &damage) && s.damaged == nil {
+		s.damaged = damage
 	}
 	for _, f := range s.closing {
 		f.Close()

@@ -86,8 +86,8 @@ func Open(opts Options) (*Store, *Saved, error) {
 		}
 	}
 	err = s.readStates(states, saved) // steps 2 and 3
-	if err == nil && len(states) == 0 && own > 0 && !s.goes(0) {
-		err = &DamageError{s.opts.Dir, 0, errStateMissing}
+	if err == nil {
+		err = checkState(s, saved.Applied, own)
 	}
 	if err == nil {
 		err = s.openSegments(segments) // step 4
@@ -105,6 +105,18 @@ func Open(opts Options) (*Store, *Saved, error) {
 		return nil, nil, err
 	}
 	return s, saved, nil
+}
+
+// checkState makes sure that no later state was lost, before the segments that it would name are removed.
+func checkState(s *Store, applied uint64, segments int) error {
+	outdated := s.opts.Suffices != nil && !s.opts.Suffices(applied)
+	switch {
+	case !s.HasState() && (outdated || segments > 0 && !s.goes(0)):
+		return &DamageError{s.opts.Dir, 0, errStateMissing}
+	case outdated:
+		return &DamageError{s.statePath(s.log.number), s.log.size, errors.New("its last checkpoint is missing")}
+	}
+	return nil
 }
 
 // parseName parses the name of one of the store's files.

@@ -17,7 +17,7 @@ func (s *Store) fileOf(g *segment) (disk.File, error) {
 	if g.file == nil && s.opts.FS != nil {
 		f, err := s.opts.FS.Open(s.path(g.number))
 		if errors.Is(err, fs.ErrNotExist) {
-			return nil, &DamageError{s.path(g.number), 0, errors.New("the file is missing")}
+			return nil, s.damage(g, 0, errors.New("the file is missing"))
 		}
 		if err != nil {
 			return nil, err

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -103,6 +104,7 @@ func (s *Store) view(g *segment, at, size int) ([]byte, error) {
 		return nil, err
 	}
 	if err := x.fill(oldest, at, max(length, size)); err != nil {
+		s.damaged = cmp.Or(s.damaged, err)
 		return nil, err
 	}
 	oldest.of = g

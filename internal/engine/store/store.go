@@ -30,6 +30,9 @@ type Options struct {
 	// Goes reports whether the log continues after the command with that index. If the state ends there and the log
 	// does not continue, the state was damaged, and not just truncated by a crash. nil: it does.
 	Goes func(from uint64) bool
+	// Suffices reports whether a state that ends with that command is recent enough. If it is not, files were deleted,
+	// truncated or replaced by older ones. nil: it is.
+	Suffices func(applied uint64) bool
 
 	frameBytes  int    // compressed at once
 	subjectsMax uint64 // when a state is read
