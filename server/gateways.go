@@ -36,6 +36,17 @@ func (n *neighbours) Announce(a *account.Account, wait bool) (all bool) {
 	return (n.leaves == nil || n.leaves.Announce(a, wait)) && all
 }
 
+// Fence implements account.Fencer. Another cluster sends a message only once to this one, so gateways need no fence.
+func (n *neighbours) Fence(f sublist.Fence, a *account.Account) sublist.Fence {
+	if n.cluster != nil {
+		f = n.cluster.Fence(f, a)
+	}
+	if n.leaves != nil {
+		f = n.leaves.Fence(f, a)
+	}
+	return f
+}
+
 // clusterName returns the name of the cluster, or "" if the server is in none.
 func (n *neighbours) clusterName() string {
 	if n.cluster == nil {

@@ -15,6 +15,29 @@ type Announcer interface {
 	Announce(a *Account, wait bool) (all bool)
 }
 
+// Fencer is an Announcer that can tell which messages other servers have sent before a given moment.
+type Fencer interface {
+	// Fence sends a PING on the links on which a's messages may also have been sent to other servers of this cluster,
+	// and adds them to f. The caller holds no lock.
+	Fence(f sublist.Fence, a *Account) sublist.Fence
+}
+
+// Fence marks the present moment on the links that carry a, or an account that it imports from. The caller holds no
+// lock.
+func (a *Account) Fence() sublist.Fence {
+	servers, ok := a.Servers.(Fencer)
+	if !ok {
+		return nil
+	}
+	f := servers.Fence(nil, a)
+	if im := a.imports.Load(); im != nil {
+		for _, from := range im.sources {
+			f = servers.Fence(f, from)
+		}
+	}
+	return f
+}
+
 // sharing is what an account uses from others.
 type sharing struct {
 	mu      sync.Mutex // guards what follows

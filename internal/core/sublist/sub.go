@@ -51,6 +51,7 @@ type Batch struct {
 	Origin Sink         // the publisher itself, if it can receive messages
 	Kind   forward.Kind // of the publisher
 	NoEcho bool         // Origin must not receive its own messages
+	Link   Link         // on which the messages have arrived; nil if they were published on this server
 	// Edge is the cluster of the leaf node that sent the messages, nil if they are from elsewhere: they must not be
 	// sent to another server of that cluster.
 	Edge []byte

@@ -121,6 +121,7 @@ type inbox struct {
 	ending       bool // the log has been closed, and no longer answers
 	flushPending bool // a publisher has promised to flush
 	closed       bool
+	fence        sublist.Fence // the beginning of the leader's term
 
 	batch           *batch // nil if no messages are waiting
 	held            int64  // bytes of messages that were accepted but not applied yet
@@ -213,7 +214,7 @@ func (in *inbox) Deliver(run []wire.Msg, sub *sublist.Sub, b *sublist.Batch) int
 	o, domain := p.env, jsapi.DomainLen(sub.Subject())
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	if in.closed {
+	if in.closed || in.fence.Holds(b) {
 		return 0
 	}
 	w, fast, limit := in.currentBatch(), fastRun{}, in.commandLimit()

@@ -61,6 +61,9 @@ type leader struct {
 func (p *Partition) becomeLeader(term uint64) {
 	l := &leader{p: p, replica: p.replica, term: term}
 	p.leader = l
+	if p.Replicated() {
+		p.loop.dropEarlier()
+	}
 	p.batching.drop()
 	now, transient := p.now(), l.endTransient()
 	for _, c := range p.replica.Consumers.ByName {

@@ -154,6 +154,23 @@ func (lp *loop) prepare(now int64) {
 	}
 }
 
+// dropEarlier makes a new leader ignore the messages that were sent before its term, including those that are still on
+// their way: another leader may have stored a copy. It precedes the leader's subscriptions, so that it affects no
+// message that is sent because of them.
+func (lp *loop) dropEarlier() {
+	in, fence := &lp.p.inbox, lp.p.Tenant.Account.Fence()
+	in.mu.Lock()
+	earlier, last := [...]*batch{lp.work.batch, in.batch}, in.writers.batch
+	in.fence, in.batch, lp.work.batch = fence, nil, nil
+	in.mu.Unlock()
+	for _, b := range earlier {
+		if b != nil {
+			lp.releaseBatch(b, last)
+			b.free()
+		}
+	}
+}
+
 // handle does the work from the inbox. It first gives the log its next command, so that the log has something to write
 // while the last one is being applied.
 func (lp *loop) handle(now int64) {

@@ -301,6 +301,14 @@ func (c *Cluster) Announce(acc *account.Account, wait bool) (all bool) {
 	return true
 }
 
+// Fence implements account.Fencer.
+func (c *Cluster) Fence(f sublist.Fence, acc *account.Account) sublist.Fence {
+	for _, r := range c.Routes() {
+		f = r.Fence(f, acc.Name)
+	}
+	return f
+}
+
 // Add makes all routes carry an account that has just been created.
 func (c *Cluster) Add(acc *account.Account) {
 	for _, r := range c.Routes() {

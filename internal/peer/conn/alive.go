@@ -120,9 +120,14 @@ func (c *Conn) Asking() uint32 { return c.alive.asked.Add(1) }
 // Answers is how many PONGs have arrived.
 func (c *Conn) Answers() uint32 { return c.alive.answers.Load() }
 
+// AllAnswered records that the other end has answered all PINGs so far with a single PONG.
+func (c *Conn) AllAnswered() { c.alive.answers.Store(c.alive.asked.Load()) }
+
 // Ponged records a PONG that was read at time now, in ns since 1970. If one was expected, it returns the round trip.
 func (c *Conn) Ponged(now int64) (rtt time.Duration, expected bool) {
-	c.alive.answers.Add(1)
+	if c.Answers() != c.alive.asked.Load() { // a hub also sends PONGs that answer nothing
+		c.alive.answers.Add(1)
+	}
 	sent := c.alive.pingSent.Load()
 	if c.alive.pingsOut.Swap(0) == 0 {
 		return 0, false

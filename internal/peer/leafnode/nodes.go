@@ -16,6 +16,7 @@ import (
 	"dunlin/internal/base/task"
 	"dunlin/internal/core/account"
 	"dunlin/internal/core/forward"
+	"dunlin/internal/core/sublist"
 	"dunlin/internal/engine/topology"
 	"dunlin/internal/peer/conn"
 	"dunlin/internal/peer/link"
@@ -260,4 +261,15 @@ func (n *Nodes) Announce(acc *account.Account, _ bool) bool {
 		c.teller.Tell(acc)
 	}
 	return true
+}
+
+// Fence implements account.Fencer. A hub sends a copy of a message to each interested server of this cluster. A leaf
+// node sends only one, so it needs no fence.
+func (n *Nodes) Fence(f sublist.Fence, acc *account.Account) sublist.Fence {
+	for _, c := range (*n.up.Load())[acc] {
+		if c.Kind == forward.Hub {
+			f = append(f, c.Ping())
+		}
+	}
+	return f
 }

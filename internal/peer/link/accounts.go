@@ -79,7 +79,7 @@ func (c *Conn) open(name string) *Account {
 	acc.Links.Add(1)
 	in := &Account{Account: acc, sink: c.Sink(acc), pub: broker.New(acc, c.ID)}
 	in.remote = c.remote(in, c.Kind, c.Cluster, c.Own)
-	in.pub.Kind, in.pub.Origin = c.Kind, in.sink
+	in.pub.Kind, in.pub.Origin, in.pub.Link = c.Kind, in.sink, c.pongs
 	c.mu.Lock()
 	c.accounts[name] = in
 	c.mu.Unlock()
@@ -132,6 +132,7 @@ func (c *Conn) Forget() {
 	for _, in := range c.active {
 		in.pub.FlushAll()
 	}
+	c.pongs.end()
 }
 
 // Accounts calls fn for each account in use on the connection. Only the reader may call it.

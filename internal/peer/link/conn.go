@@ -108,12 +108,13 @@ type Conn struct {
 	inBytes atomic.Int64
 
 	untraced atomic.Bool
+	pongs    *pongs
 }
 
 // Open makes c ready for use.
 func (c *Conn) Open(s Setup) {
 	c.Setup, c.Start, c.Ctx, c.accounts = s, time.Now(), s.Group.Context(), make(map[string]*Account)
-	c.addr = "pipe"
+	c.addr, c.pongs = "pipe", new(pongs)
 	if a := s.Net.RemoteAddr(); a != nil {
 		c.addr = a.String()
 	}

@@ -1,8 +1,10 @@
 package route
 
 import (
-	"dunlin/internal/peer/link"
 	"time"
+
+	"dunlin/internal/core/sublist"
+	"dunlin/internal/peer/link"
 )
 
 // firstPing is the delay of the first PING after the handshake, which measures the round trip.
@@ -12,6 +14,9 @@ const firstPing = time.Second
 // PONG also means that all interest of the other server has arrived, so its earlier announcements in the pool can be
 // dropped.
 func (c *Conn) pong() {
+	if c.postpones() {
+		c.AllAnswered()
+	}
 	rtt, expected := c.Ponged(c.Now())
 	if c.peer != nil && !c.own {
 		c.dropMoved()
@@ -29,6 +34,19 @@ func (c *Conn) pong() {
 	if m := c.mode.Load(); m != nil && *m == link.ModeAuto {
 		c.SetLevel(link.AutoLevel(rtt, c.cfg.Thresholds))
 	}
+}
+
+// postpones reports whether the other server may still postpone its answer to PINGs, and then send one PONG for all of
+// them: see putOff.
+func (c *Conn) postpones() bool { return c.own && !c.heardAll.Load() && c.knowsGroups() }
+
+// Fence adds a PING to f if the connection carries the account. A server that postpones its answer sends no messages
+// before it.
+func (c *Conn) Fence(f sublist.Fence, account string) sublist.Fence {
+	if r := c.reg.Load(); r == nil || !c.peer.tells(account, r.Slot) || c.postpones() {
+		return f
+	}
+	return append(f, c.Ping())
 }
 
 // Outdated reports whether the compression mode was changed after the handshake began.
