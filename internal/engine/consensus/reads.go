@@ -4,6 +4,8 @@ import (
 	"encoding/binary"
 	"math/rand/v2"
 	"slices"
+	"sync/atomic"
+	"time"
 
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
@@ -20,6 +22,9 @@ type reads struct {
 	age    int             // ticks since the first one for these reads
 	index  uint64          // everything up to here has to be applied first; 0 until there is an answer
 	tended bool            // the group needs ticks
+
+	askedAt time.Time             // of the question's first attempt
+	lease   atomic.Pointer[lease] // needs no lock
 
 	states  []raft.ReadState // answers
 	brought uint64           // the last command that the owner has received
@@ -61,7 +66,7 @@ func (l *Log) Read(then func(ok bool)) {
 func (l *Log) ask(doubt bool) {
 	r := &l.reads
 	r.asked = append(r.asked, r.next...)
-	r.next, r.index, r.since, r.tended = nil, 0, 0, true
+	r.next, r.index, r.since, r.tended, r.askedAt = nil, 0, 0, true, time.Now()
 	if r.number++; r.number == 1 {
 		r.number = rand.Uint64() // so that an answer from before a restart does not match
 	}
@@ -121,6 +126,9 @@ func (l *Log) serveReads() {
 		}
 		if r.brought < r.index {
 			return
+		}
+		if r.of.leader == l.self {
+			r.lease.Store(&lease{term: r.of.term, from: r.askedAt})
 		}
 		asked := r.asked
 		r.asked, r.index, r.age = nil, 0, 0

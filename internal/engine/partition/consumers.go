@@ -26,6 +26,8 @@ type Consumer struct {
 	changed  bool           // listed in leader.toReport
 	watch    *account.Watch // watches the interest in the deliver subject
 	bound    bool
+
+	doubtedPulls int // requests that wait in admitPull
 }
 
 func (c *Consumer) Deadline() *clock.Deadline { return &c.deadline }

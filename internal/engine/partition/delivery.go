@@ -103,7 +103,7 @@ func (l *leader) reportNow(now int64) {
 	confirms := l.confirms
 	l.confirms = nil
 	if len(command) == commandHead {
-		l.confirm(confirms)
+		l.confirmUnchanged(confirms)
 		return
 	}
 	l.proposeReport(now, proposal{report: true, command: command, confirms: confirms})
@@ -177,7 +177,7 @@ func (l *leader) pull(now int64, c *Consumer, reply, body []byte) {
 		l.p.out.status(reply, &refused)
 		return
 	}
-	c.dispatch.Pull(now, string(reply), &request, (*outlet)(c))
+	l.admitPull(now, c, reply, &request)
 }
 
 func sequence(text []byte) uint64 {

@@ -17,7 +17,7 @@ import (
 // followers receive them as a queue group, so that clients wait for the next leader instead of getting an error. A
 // former leader continues until all servers know its successor. A follower first asks the leader for the commit index,
 // once for all waiting gets, and applies up to it. The client therefore sees everything that was acknowledged before
-// its request.
+// its request. A leader does the same unless it has a lease.
 //
 // Every server could serve its nearby clients in that way. But asking for the commit index costs more, also for the
 // leader, than forwarding a small request and its response.
@@ -45,6 +45,7 @@ const (
 type getQueue struct {
 	list []get
 	text []byte
+	who  sublist.Sink // the client, if the gets have to wait for its own messages
 }
 
 type get struct{ subject, reply, header, body span }
@@ -70,7 +71,7 @@ func (g *getQueue) size() int64 { return int64(len(g.text) + directOverhead*len(
 
 func (g *getQueue) free() {
 	if cap(g.text) <= pooledGetsMax {
-		g.list, g.text = g.list[:0], g.text[:0]
+		g.list, g.text, g.who = g.list[:0], g.text[:0], nil
 		getQueues.Put(g)
 	}
 }
@@ -166,9 +167,10 @@ func (d *directGets) stop() {
 }
 
 func (d *directGets) Deliver(run []wire.Msg, _ *sublist.Sub, b *sublist.Batch) (taken int) {
+	current := d.p.isCurrent()
 	for i := range run {
 		m := &run[i]
-		if len(m.Reply) == 0 || d.p.IsLeader() && d.tryLast(m, b) || d.queueGet(m, b) {
+		if len(m.Reply) == 0 || current && d.tryLast(m, b) || d.queueGet(m, b, current) {
 			taken++
 		}
 	}
@@ -182,7 +184,7 @@ func (d *directGets) tryLast(m *wire.Msg, b *sublist.Batch) bool {
 }
 
 // queueGet keeps a direct get for the loop. It returns false if too many are waiting.
-func (d *directGets) queueGet(m *wire.Msg, b *sublist.Batch) bool {
+func (d *directGets) queueGet(m *wire.Msg, b *sublist.Batch, current bool) bool {
 	p := d.p
 	if d.waitingBytes.Load() > directWaitingMax {
 		return false
@@ -191,7 +193,11 @@ func (d *directGets) queueGet(m *wire.Msg, b *sublist.Batch) bool {
 		g := getQueues.Get().(*getQueue)
 		g.add(m)
 		d.waitingBytes.Add(g.size())
-		p.enqueue(b.Origin, d.answerOp(g))
+		if g.who = b.Origin; current {
+			p.enqueue(g.who, d.answerOp(g))
+		} else {
+			d.answerLatest(g)
+		}
 		return true
 	}
 	d.mu.Lock()
@@ -232,7 +238,7 @@ func (d *directGets) answerLatest(g *getQueue) {
 		}
 		o := d.answerOp(g)
 		o.anywhere = true
-		p.enqueue(nil, o)
+		p.enqueue(g.who, o)
 	})
 }
 

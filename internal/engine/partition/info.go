@@ -157,6 +157,7 @@ func (c *Consumer) Info(versioned bool) *jsapi.ConsumerInfo {
 	i := &jsapi.ConsumerInfo{Stream: p.Name, Name: c.Name, Created: c.Saved.Created, Cluster: p.consumerClusterInfo(config), Time: time.Now().UTC()}
 	c.dispatch.Keep(p.Tenant.Listens)
 	c.dispatch.Info(p.now(), p.replica.Store, i)
+	i.NumWaiting += c.doubtedPulls
 	if versioned {
 		config.Metadata = jsapi.AnswerMetadata(config.Metadata, p.env.Version)
 	}

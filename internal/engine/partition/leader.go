@@ -41,6 +41,8 @@ type leader struct {
 	delayed   proposal // a report, with its command, for which the log had no space
 	confirms  []byte   // reply subjects, each preceded by its length
 
+	doubtedBytes int // see whenCurrent
+
 	ticking bool  // a tick is pending
 	tickAt  int64 // the earliest time for the next tick
 
@@ -61,7 +63,8 @@ type leader struct {
 func (p *Partition) becomeLeader(term uint64) {
 	l := &leader{p: p, replica: p.replica, term: term}
 	p.leader = l
-	if p.Replicated() {
+	if log := p.Log(); log != nil {
+		log.OutwaitLease(p.env.Tasks.Context())
 		p.loop.dropEarlier()
 	}
 	p.batching.drop()

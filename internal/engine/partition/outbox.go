@@ -26,6 +26,11 @@ func (out *outbox) status(to []byte, st *consumer.Status) {
 	out.send(to, []byte(st.Reply), out.scratch, nil)
 }
 
+// returnPull ends a request for messages that no consumer has seen, so that its client sends it to the next leader.
+func (out *outbox) returnPull(reply []byte, q *jsapi.PullRequest) {
+	out.status(reply, &consumer.Status{Text: consumer.LeadershipChange, Rest: true, Msgs: max(1, q.Batch), Bytes: q.MaxBytes})
+}
+
 // send publishes a message from the server.
 func (out *outbox) send(subject, reply, header, payload []byte) {
 	var m wire.Msg

@@ -1,0 +1,73 @@
+package partition
+
+import (
+	"bytes"
+
+	"dunlin/internal/core/consumer"
+	"dunlin/internal/proto/jsapi"
+)
+
+// A leader that is cut off or suspended may have been replaced without knowing it. It cannot commit anything, but some
+// answers need no command: a delivery, a direct get, or the confirmation of an acknowledgement that changes nothing.
+// They wait until the leader is known to have led after the request arrived.
+
+// isCurrent reports whether this server leads, and no later leader has served a client yet. Any goroutine may call it.
+func (p *Partition) isCurrent() bool {
+	log := p.Log()
+	return p.IsLeader() && (log == nil || log.Leased(p.Group.ledIn.Load()))
+}
+
+// whenCurrent asks the other replicas whether this server still leads. The loop then calls run, or else refuse. size is
+// the memory that the two hold; if too much is waiting, refuse is called at once.
+func (l *leader) whenCurrent(size int, run, refuse func()) {
+	p := l.p
+	if p.Log() == nil || l.doubtedBytes > inputBytesMax {
+		refuse()
+		return
+	}
+	l.doubtedBytes += size
+	p.Log().Read(func(ok bool) {
+		p.Do(func() {
+			if l.doubtedBytes -= size; ok && p.leader == l {
+				run()
+			} else {
+				refuse()
+			}
+		})
+	})
+}
+
+// pullOverhead is about the memory of a waiting request for messages, without its reply subject.
+const pullOverhead = 512
+
+// admitPull passes a request for messages to its consumer, once it cannot get a message whose acknowledgement another
+// leader had confirmed. Requests keep their order.
+func (l *leader) admitPull(now int64, c *Consumer, reply []byte, request *jsapi.PullRequest) {
+	if c.doubtedPulls == 0 && l.p.isCurrent() {
+		c.dispatch.Pull(now, string(reply), request, (*outlet)(c))
+		return
+	}
+	to, q := bytes.Clone(reply), *request
+	c.doubtedPulls++
+	l.whenCurrent(len(to)+len(q.Group)+len(q.ID)+pullOverhead, func() {
+		if c.doubtedPulls--; c.dispatch == nil {
+			l.p.out.status(to, &consumer.Status{Text: consumer.ConsumerDeleted})
+			return
+		}
+		c.dispatch.Pull(l.p.now(), string(to), &q, (*outlet)(c))
+		c.wake()
+	}, func() {
+		c.doubtedPulls--
+		l.p.out.returnPull(to, &q)
+	})
+}
+
+// confirmUnchanged confirms acknowledgements that need no command. A replaced leader would also find nothing to do for
+// a message that it does not know.
+func (l *leader) confirmUnchanged(replies []byte) {
+	if len(replies) == 0 || l.p.isCurrent() {
+		l.confirm(replies)
+		return
+	}
+	l.whenCurrent(len(replies), func() { l.confirm(replies) }, func() {}) // without an answer, the client asks again
+}
