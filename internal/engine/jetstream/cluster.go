@@ -38,6 +38,7 @@ func (e *Engine) joinCluster() error {
 	peerrpc.Serve(n, "stored", stored.receive)
 	e.tasks.Go("stored bytes", stored.run)
 	e.tasks.Go("rebalance", (&rebalancer{Engine: e, since: map[consensus.Node]time.Time{}, transfers: map[*partition.Partition]leaderTransfer{}}).run)
+	e.tasks.Go("watchdog", watchdog{e}.run)
 	return m.Start(n)
 }
 
@@ -53,6 +54,7 @@ func (e *Engine) Down(node consensus.Node) { e.env.Net.Down(node) }
 // Self describes this server to the others.
 func (e *Engine) Self() peerrpc.Peer {
 	p := e.member.Describe()
+	p.Unfit, p.WriteTime = e.Unfit() != nil, e.journal.WriteTime()
 	p.Streams = e.env.Count()
 	p.Capacity, p.MemoryCapacity = e.env.Quota.Capacity(jsapi.FileStorage), e.env.Quota.Capacity(jsapi.MemoryStorage)
 	p.Free, p.FreeMemory = e.unreserved(jsapi.FileStorage), e.unreserved(jsapi.MemoryStorage)

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"path/filepath"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"dunlin/internal/base/clock"
@@ -90,7 +91,8 @@ type Engine struct {
 	catalog *catalog.Catalog
 	env     *partition.Env
 	api     *streamapi.API
-	member  *metagroup.Member // nil outside a cluster
+	member  *metagroup.Member     // nil outside a cluster
+	unfit   atomic.Pointer[error] // the watchdog's last result
 
 	changing  longLock // held while accounts or the metadata open and close partitions
 	reserving longLock // held outside a cluster while a stream reserves space

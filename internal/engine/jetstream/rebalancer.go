@@ -57,7 +57,7 @@ func (rb *rebalancer) run(ctx context.Context) {
 		}
 		since := map[consensus.Node]time.Time{}
 		for _, p := range rb.o.Members.Peers() {
-			if !p.Leaving {
+			if !p.Leaving && !p.Unfit {
 				since[p.Node] = cmp.Or(rb.since[p.Node], time.Now())
 			}
 		}

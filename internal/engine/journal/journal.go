@@ -113,8 +113,9 @@ type Journal struct {
 	queue queue
 	wake  chan struct{} // has one place; filled when the writer is idle
 
-	syncs    atomic.Int64
-	syncTime atomic.Int64
+	syncs     atomic.Int64
+	syncTime  atomic.Int64
+	stopwatch stopwatch
 }
 
 // Syncs returns how many syncs there were since the start, and how long they took in total. Work that can wait leaves

@@ -44,7 +44,10 @@ type writer struct {
 func (j *Journal) run(ctx context.Context) {
 	var err error
 	for more := true; more && err == nil; {
-		if more = j.take(ctx); more && len(j.w.waiting)+len(j.w.moving) > 0 {
+		more = j.take(ctx)
+		syncs := j.syncs.Load()
+		j.stopwatch.start()
+		if more && len(j.w.waiting)+len(j.w.moving) > 0 {
 			err = j.commit(ctx)
 		} else {
 			err = j.tidy(ctx, !more)
@@ -55,6 +58,7 @@ func (j *Journal) run(ctx context.Context) {
 		if err == nil {
 			err = j.resize()
 		}
+		j.stopwatch.stop(j.syncs.Load() != syncs)
 	}
 	if err != nil {
 		j.fail(fmt.Errorf("cannot write the journal; no stream accepts changes until the server is restarted: %w", err))

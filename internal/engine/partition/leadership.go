@@ -48,7 +48,7 @@ func (g *Group) TransferLeadership(node consensus.Node) bool {
 	log := p.Log()
 	servers := p.Assignment().Locations()
 	for _, r := range log.Status().Replicas {
-		if servers[r.Replica] != node || r.Learner || !peerrpc.IsCurrent(r) {
+		if servers[r.Replica] != node || r.Learner || r.Unfit || !peerrpc.IsCurrent(r) {
 			continue
 		}
 		if p.IsIdle() {

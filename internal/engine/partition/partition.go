@@ -110,6 +110,9 @@ func (p *Partition) Do(run func()) {
 
 // Changed implements replica.Host.
 func (p *Partition) Changed(before, now replica.State, err error) {
+	if log := p.Log(); log != nil && (now == replica.Offline || now == replica.Active && before == replica.Opening) {
+		log.SetUnfit(now == replica.Offline)
+	}
 	switch now {
 	case replica.Active, replica.ReadOnly:
 		p.checkpointer.idleUntil = 0
@@ -158,6 +161,9 @@ func (p *Partition) freeze(err error) {
 	why := p.env.storeError(err)
 	p.fault.Store(why)
 	p.replica.Fail(err)
+	if p.Replicated() { // the others continue, and what is here becomes stale
+		p.directGets.stop()
+	}
 	if l := p.leader; l != nil {
 		l.refuseProposals(why)
 		l.endSources()

@@ -1,6 +1,8 @@
 package peerrpc
 
 import (
+	"time"
+
 	"dunlin/internal/core/account"
 	"dunlin/internal/engine/consensus"
 	"dunlin/internal/engine/journal"
@@ -48,6 +50,9 @@ type Peer struct {
 	Streams int        // how many streams it has
 	Leaving bool       // it is shutting down, and no longer leads anything
 
+	// Unfit means that its disk cannot store messages now. WriteTime is that of its journal; earlier versions report 0.
+	Unfit     bool
+	WriteTime time.Duration
 	// Capacity and MemoryCapacity are how much streams may reserve there in total, in files and in memory. Earlier
 	// versions report 0.
 	Capacity, MemoryCapacity int64

@@ -31,6 +31,9 @@ type Hello struct {
 	FreeMemory int64 `json:"free_memory"`       // the same for streams in memory
 	Now        int64 `json:"now"`               // its clock, in ns since 1970
 	Leaving    bool  `json:"leaving,omitempty"` // it is in lame duck mode
+	// Unfit means that its disk cannot store messages now. WriteTime is how long a synced write takes there.
+	Unfit     bool          `json:"unfit,omitempty"`
+	WriteTime time.Duration `json:"write_time,omitempty"`
 	// Capacity and MemoryCapacity are how many bytes streams may reserve in total.
 	Capacity       int64 `json:"capacity,omitempty"`
 	MemoryCapacity int64 `json:"memory_capacity,omitempty"`

@@ -28,6 +28,8 @@ type Server struct {
 	Client  *local.Client
 
 	LastID atomic.Int64 // numbers the reply subjects
+
+	syncDelay atomic.Int64
 }
 
 // Unlimited is the limits of an account that has none.
@@ -40,7 +42,7 @@ func Start(t testing.TB, fs *disk.Mem, change ...func(*jetstream.Options)) *Serv
 	t.Helper()
 	s := &Server{T: t, FS: fs, Tasks: task.NewGroup("test"), Account: account.New("A")}
 	o := jetstream.Options{
-		FS: fs, Dir: "js", Tasks: s.Tasks, Log: slog.New(slog.DiscardHandler), Server: "S", Strict: true,
+		FS: slowDisk{fs, &s.syncDelay}, Dir: "js", Tasks: s.Tasks, Log: slog.New(slog.DiscardHandler), Server: "S", Strict: true,
 		BufferedBytes: 1 << 20, BufferedMsgs: 1000, SegmentBytes: 64 << 10, RemoveMsgs: 2, Journal: journal.Options{FileSize: 1 << 20, Total: 8 << 20, Long: 4 << 20, Batch: 64 << 10, Part: 16 << 10},
 	}
 	for _, apply := range change {
@@ -69,6 +71,7 @@ func LogTo(l *testkit.Log) func(*jetstream.Options) {
 
 // Stop stops the engine, which may have lost its disk in a crash.
 func (s *Server) Stop() {
+	s.DelaySyncs(0)
 	_ = s.Engine.Close() // after a crash, closing fails
 	s.Client.Close()
 	s.Tasks.Close()

@@ -1,0 +1,70 @@
+package jetstream
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"dunlin/internal/base/task"
+	"dunlin/internal/engine/consensus"
+)
+
+const (
+	watchEvery = 100 * time.Millisecond
+	// The disk hangs if a write takes longer than slowMin, and slowFactor times as long as on the fastest other server.
+	// If all disks are slow, another leader would not help.
+	slowMin    = time.Second
+	slowFactor = 3
+)
+
+// watchdog checks the disk of a server in a cluster. While it cannot store messages, other servers lead.
+type watchdog struct{ *Engine }
+
+func (w watchdog) run(ctx context.Context) {
+	for task.Sleep(ctx, watchEvery) {
+		unfit, fastest := map[consensus.Node]bool{}, time.Duration(0)
+		for _, p := range w.env.Net.Peers() {
+			if p.Unfit {
+				unfit[p.Node] = true
+			} else if p.WriteTime > 0 && (fastest == 0 || p.WriteTime < fastest) {
+				fastest = p.WriteTime
+			}
+		}
+		why := w.checkDisk(fastest)
+		if w.report(why); why != nil {
+			unfit[w.env.Net.Self] = true
+		}
+		w.env.Net.Groups.SetUnfit(unfit)
+	}
+}
+
+var errSlowDisk = errors.New("the disk hangs, or is much slower than those of the other servers")
+
+// checkDisk returns the reason why this server should not lead. fastest is the best WriteTime of the others.
+func (w watchdog) checkDisk(fastest time.Duration) error {
+	if took := w.journal.WriteTime(); took > max(slowMin, slowFactor*fastest) && w.journal.Refusing() == nil {
+		return fmt.Errorf("%w: a write to %s takes more than %s", errSlowDisk, w.o.Dir, took.Truncate(time.Second))
+	}
+	return w.Refusing()
+}
+
+// report records the result of a check, and logs a change. Other causes than a slow disk have been logged already.
+func (w watchdog) report(why error) {
+	was := w.Unfit()
+	w.unfit.Store(&why)
+	switch slow, wasSlow := errors.Is(why, errSlowDisk), errors.Is(was, errSlowDisk); {
+	case slow && !wasSlow:
+		w.log.Error(fmt.Sprintf("Other servers lead the replicated streams for now, because %v. Check the disk", why))
+	case wasSlow && why == nil:
+		w.log.Info("The disk completes writes in time again")
+	}
+}
+
+// Unfit returns the reason why a server of a cluster leaves the leadership of streams to others; nil if it does not.
+func (e *Engine) Unfit() error {
+	if why := e.unfit.Load(); why != nil {
+		return *why
+	}
+	return nil
+}
