@@ -27,13 +27,21 @@ type delayed struct {
 }
 
 func (h delayed) Read(p []byte) (int, error) {
+	h.wait()
+	n, err := h.Conn.Read(p)
+	if n > 0 { // the gate may have been closed during the read
+		h.wait()
+	}
+	return n, err
+}
+
+func (h delayed) wait() {
 	h.r.mu.Lock()
 	stuck := *h.gate
 	h.r.mu.Unlock()
 	if stuck != nil {
 		<-stuck
 	}
-	return h.Conn.Read(p)
 }
 
 // NewRelay starts a relay without a target.
