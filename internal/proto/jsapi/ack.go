@@ -189,6 +189,19 @@ func ParseAckAddress(subject []byte) (a AckAddress, ok bool) {
 	return a, a.Time >= 0
 }
 
+// ParseFlowAddress parses the subject of an answer to flow control: $JS.FC, optionally domain and account, then stream,
+// consumer and a random token.
+func ParseFlowAddress(subj []byte) (stream, consumer []byte, ok bool) {
+	tokens := bytes.Split(subj, []byte("."))
+	if len(tokens) == 7 {
+		tokens = tokens[2:]
+	}
+	if len(tokens) != 5 {
+		return nil, nil, false
+	}
+	return tokens[2], tokens[3], true
+}
+
 // number parses a decimal number without allocating. It fails on overflow.
 func number(text []byte) (n uint64, ok bool) {
 	if len(text) == 0 || len(text) > 20 {
