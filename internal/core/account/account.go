@@ -71,6 +71,7 @@ type Account struct {
 	imports  atomic.Pointer[imported] // nil until the account has imported something
 	streams  atomic.Pointer[jsapi.AccountLimits]
 	title    atomic.Pointer[string]
+	standby  atomic.Pointer[Standby]
 	sharing  sharing
 	watches  watches
 	answers  atomic.Pointer[Answers]

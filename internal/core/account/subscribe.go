@@ -60,6 +60,18 @@ func (a *Account) Unsubscribe(s *sublist.Sub) bool {
 		return false
 	}
 	a.notice(s)
+	a.dropShadows(s)
+	return true
+}
+
+// Retract ends the interest in s with the next Tell. s must be in force. It still receives what other servers have sent
+// by then, until the caller removes it from Subs.
+func (a *Account) Retract(s *sublist.Sub) {
+	a.removeInterest(s)
+	a.dropShadows(s)
+}
+
+func (a *Account) dropShadows(s *sublist.Sub) {
 	if a.imports.Load() != nil {
 		a.sharing.mu.Lock()
 		old := a.sharing.shadows[s]
@@ -67,7 +79,6 @@ func (a *Account) Unsubscribe(s *sublist.Sub) bool {
 		a.sharing.mu.Unlock()
 		withdraw(old)
 	}
-	return true
 }
 
 // Tell announces to other servers what has changed in a, and in the accounts that it imports from. The caller holds no
@@ -102,6 +113,11 @@ func (a *Account) leave(s *sublist.Sub) bool {
 	if !a.Subs.Remove(s) {
 		return false
 	}
+	a.removeInterest(s)
+	return true
+}
+
+func (a *Account) removeInterest(s *sublist.Sub) {
 	if a.Interest != nil {
 		a.Interest.Remove(s.Subject(), s.Queue())
 	}
@@ -109,7 +125,6 @@ func (a *Account) leave(s *sublist.Sub) bool {
 		c.Interest.Remove(s.Subject(), s.Queue())
 	}
 	a.Leaves.change(s.Subject(), s.Queue(), -1)
-	return true
 }
 
 // cast gives s a shadow in each account that it can receive messages from and has no shadow in yet. A reload may do the

@@ -271,6 +271,9 @@ func (d *Dispatch) End(reason string, out Outlet) {
 			s = r.rest(reason)
 		}
 		out.Status(r.reply, s)
+		if reason == LeadershipChange && r.every > 0 {
+			out.Status(r.reply, pullAgain)
+		}
 		return false
 	})
 }

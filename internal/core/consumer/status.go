@@ -45,6 +45,19 @@ const (
 // BadRequest answers a pull request that could not be read.
 func BadRequest(err error) Status { return Status{Text: badRequest + err.Error()} }
 
+// Returned are the statuses that end a pull request because the leader has changed, if it has received no message.
+func Returned(p *jsapi.PullRequest) []Status {
+	ended := Status{Text: LeadershipChange, Rest: true, Msgs: max(1, p.Batch), Bytes: p.MaxBytes}
+	if p.Heartbeat == 0 {
+		return []Status{ended}
+	}
+	return []Status{ended, pullAgain}
+}
+
+// pullAgain follows LeadershipChange for requests with heartbeats. After a 409, the JavaScript client waits for two
+// missing heartbeats, unless another status arrives. This one changes no client's count of pending messages.
+var pullAgain = Status{Text: requestTimeout, Rest: true}
+
 // Missed is a heartbeat for a client whose consumer no longer exists. It claims that more messages were delivered than
 // any client can have received, so the client notices that it has missed some. The number is the largest that all
 // client languages can read.

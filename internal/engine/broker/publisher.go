@@ -85,6 +85,9 @@ func (p *Publisher) next() uint64 {
 // subscribers and deliver them together, in the same order, when something else
 // comes (Settle): then it returns 0.
 func (p *Publisher) Publish(m *wire.Msg, hit *sublist.Hit, later bool) (delivered int) {
+	if mayWait(m) && p.hold(m, hit) {
+		return 1
+	}
 	if later && hit.Distinct && hit.Lasting && !m.Copied && len(hit.Across) == 0 && (len(hit.Groups) == 0 || !p.Kind.Local()) {
 		p.gather(m, hit)
 		return 0

@@ -279,6 +279,9 @@ func hasSink(subs []*sublist.Sub, sink sublist.Sink) bool {
 // PublishQueues delivers a message of another server: to the plain subscribers here, and to one member here of each
 // group in queues, which that server has chosen. It returns how many accepted it.
 func (p *Publisher) PublishQueues(m *wire.Msg, hit *sublist.Hit, queues [][]byte) (delivered int) {
+	if mayWait(m) && p.hold(m, hit) {
+		return 1
+	}
 	p.Settle()
 	p.one[0] = *m
 	for _, s := range hit.Plain {

@@ -19,6 +19,7 @@ type Status struct {
 	// Settled is set by the leader: no change of members is in progress, and removed replicas may be deleted. Before
 	// that, the others may still need them to elect a leader.
 	Settled  bool
+	Stays    bool            // this server leads, and has begun no transfer
 	Replicas []ReplicaStatus // by number; only on the leader
 }
 
@@ -53,6 +54,7 @@ func (g *Group) status() Status {
 	if !g.leads {
 		return s
 	}
+	s.Stays = basic.LeadTransferee == 0
 	last := uint64(0)
 	g.raft.WithProgress(func(id uint64, kind raft.ProgressType, p tracker.Progress) {
 		s.Replicas = append(s.Replicas, ReplicaStatus{Replica: Node(id), Learner: kind == raft.ProgressTypeLearner, Match: p.Match})

@@ -89,6 +89,7 @@ func (e *Engine) HandOver() {
 		}
 		return len(leading) == 0 && !g.IsLeader() || e.Others() == 0
 	})
+	e.api.PassOn(ctx)
 }
 
 // MetaGroup returns the meta group, or nil if this server belongs to none.

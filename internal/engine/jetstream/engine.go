@@ -177,12 +177,12 @@ func (e *Engine) open() error {
 
 // Close closes all streams. Everything that was acknowledged is already on disk.
 func (e *Engine) Close() (err error) {
+	e.HandOver() // first, so that clients of other servers go on with the next leaders
 	tenants := e.env.Stop()
 	e.api.Close()
 	for _, t := range tenants {
 		t.Shutdown()
 	}
-	e.HandOver()
 	if e.journal != nil {
 		err = e.journal.Close()
 	}

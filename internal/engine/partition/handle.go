@@ -95,8 +95,9 @@ func (h Handle) Purge(q jsapi.PurgeRequest, done func(stream.Result)) {
 	}
 }
 
-// StepDown records what the consumers have delivered, and then calls transfer, which makes another server lead.
-func (h Handle) StepDown(transfer func()) { h.p.leader.handOver(transfer) }
+// StepDown records what the consumers have delivered, and then calls transfer, which makes another server lead. It calls
+// closed as soon as further calls go to the next leader.
+func (h Handle) StepDown(transfer, closed func()) { h.p.leader.handOverThen(transfer, closed) }
 
 // Consumer returns a consumer by its name, or nil.
 func (h Handle) Consumer(name string) *Consumer { return h.p.leader.consumer(name) }

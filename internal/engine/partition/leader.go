@@ -1,12 +1,10 @@
 package partition
 
 import (
-	"context"
-
 	"dunlin/internal/base/clock"
-	"dunlin/internal/base/task"
 	"dunlin/internal/core/consumer"
 	"dunlin/internal/core/sublist"
+	"dunlin/internal/engine/consensus"
 	"dunlin/internal/engine/local"
 	"dunlin/internal/engine/replica"
 	"dunlin/internal/engine/sourcing"
@@ -23,6 +21,7 @@ type leader struct {
 	proposals []proposal
 	batches   int          // how many proposals contain messages
 	stopping  func()       // called when no command is pending any more; nil unless the leader is stopping
+	drained   []func()     // not nil while a hand-over waits for messages that are on their way; called after that
 	ended     *jsapi.Error // why nothing can be proposed any more; nil while this server leads
 
 	confirming bool   // the meta group is being asked for the latest revision of the settings
@@ -64,7 +63,7 @@ func (p *Partition) becomeLeader(term uint64) {
 	l := &leader{p: p, replica: p.replica, term: term}
 	p.leader = l
 	if log := p.Log(); log != nil {
-		log.OutwaitLease(p.env.Tasks.Context())
+		(*consensus.Lease)(log).Outwait(p.env.Tasks.Context())
 		p.loop.dropEarlier()
 	}
 	p.batching.drop()
@@ -125,6 +124,7 @@ func (p *Partition) stepDown(reason string, why *jsapi.Error) {
 		return
 	}
 	l.ended = why
+	l.endDrain()
 	l.unsubscribeAPI()
 	p.replica.Consumers.Made, p.replica.Consumers.Aged = nil, nil
 	if l.deadLetterSub != nil {
@@ -149,32 +149,6 @@ func (l *leader) stop(then func()) {
 	l.reportNow(l.p.now())
 	l.stopping = then
 	l.stopIfSettled()
-}
-
-// handOver calls transfer, which makes another server lead, once the log has decided about everything that clients have
-// sent here. What they send in the meantime is refused, and they have to send it again. If no server takes over, this
-// one continues.
-func (l *leader) handOver(transfer func()) {
-	if l.stopping != nil || l.p.handingOver.Load() {
-		return
-	}
-	p := l.p
-	p.subs.subscribe(nil)
-	p.handingOver.Store(true)
-	l.stop(func() {
-		transfer()
-		p.env.Tasks.Go("hand over", func(ctx context.Context) {
-			if task.Sleep(ctx, HandOverMax) {
-				p.Do(func() {
-					if p.leader == l {
-						p.handingOver.Store(false)
-						p.settings.apply()
-						l.wakeConsumers()
-					}
-				})
-			}
-		})
-	})
 }
 
 func (l *leader) stopIfSettled() {

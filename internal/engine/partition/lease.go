@@ -4,6 +4,8 @@ import (
 	"bytes"
 
 	"dunlin/internal/core/consumer"
+	"dunlin/internal/core/sublist"
+	"dunlin/internal/engine/consensus"
 	"dunlin/internal/proto/jsapi"
 )
 
@@ -14,7 +16,7 @@ import (
 // isCurrent reports whether this server leads, and no later leader has served a client yet. Any goroutine may call it.
 func (p *Partition) isCurrent() bool {
 	log := p.Log()
-	return p.IsLeader() && (log == nil || log.Leased(p.Group.ledIn.Load()))
+	return p.IsLeader() && (log == nil || (*consensus.Lease)(log).Holds(p.Group.ledIn.Load()))
 }
 
 // whenCurrent asks the other replicas whether this server still leads. The loop then calls run, or else refuse. size is
@@ -70,4 +72,17 @@ func (l *leader) confirmUnchanged(replies []byte) {
 		return
 	}
 	l.whenCurrent(len(replies), func() { l.confirm(replies) }, func() {}) // without an answer, the client asks again
+}
+
+// Elected reports whether this server has won the partition's election. It leads once it has applied the whole log.
+func (g *Group) Elected() bool {
+	p := g.p
+	return p.Assignment().Locations()[p.Log().Leader()] == p.env.Net.Self
+}
+
+// PrecedesTerm reports whether b's current messages were sent before this server last began to lead.
+func (p *Partition) PrecedesTerm(b *sublist.Batch) bool {
+	p.inbox.mu.Lock()
+	defer p.inbox.mu.Unlock()
+	return p.inbox.fence.Holds(b)
 }

@@ -261,6 +261,7 @@ func (lp *loop) decline() {
 		}
 		b.free()
 	}
+	lp.returnInputs()
 	for lp.hasReadyOp() {
 		if o := lp.nextOp(); o.anywhere && p.ended == nil {
 			o.run()
@@ -271,6 +272,9 @@ func (lp *loop) decline() {
 	if l := p.leader; l != nil {
 		if p.declines() { // otherwise it has just started to deliver again
 			l.holdConsumers()
+		}
+		if len(l.confirms) > 0 && l.reporting == 0 && p.ended == nil { // they were waiting for the last report
+			l.reportNow(p.now())
 		}
 		l.stopIfSettled()
 	}

@@ -28,7 +28,9 @@ func (out *outbox) status(to []byte, st *consumer.Status) {
 
 // returnPull ends a request for messages that no consumer has seen, so that its client sends it to the next leader.
 func (out *outbox) returnPull(reply []byte, q *jsapi.PullRequest) {
-	out.status(reply, &consumer.Status{Text: consumer.LeadershipChange, Rest: true, Msgs: max(1, q.Batch), Bytes: q.MaxBytes})
+	for _, status := range consumer.Returned(q) {
+		out.status(reply, &status)
+	}
 }
 
 // send publishes a message from the server.

@@ -2,8 +2,12 @@ package partition_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"log/slog"
 	"net/url"
+	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -55,9 +59,7 @@ func TestLateCopyIsNotStored(t *testing.T) {
 	testkit.Eventually(t, "the hub reaches n1", func() bool { _, err := publisher.Request("s", []byte("second"), time.Second); return err == nil })
 
 	slow.Hold()
-	for _, text := range []string{"the relay may still forward this one", "once"} {
-		testkit.Must[*nats.Msg](t)(publisher.Request("s", []byte(text), testkit.Patience))
-	}
+	testkit.Must[*nats.Msg](t)(publisher.Request("s", []byte("once"), testkit.Patience))
 	stored := testkit.Must[jetstream.Stream](t)(js.Stream(t.Context(), "S")).CachedInfo().State.Msgs
 	lead(t, js, "n0")
 	slow.Release()
@@ -66,6 +68,115 @@ func TestLateCopyIsNotStored(t *testing.T) {
 		t.Errorf("the message after %d has the sequence %d", stored, ack.Sequence)
 	}
 	testkit.Eventually(t, "the link is in use again", func() bool { _, err := publisher.Request("s", nil, time.Second); return err == nil })
+}
+
+// startWithSlowRoute starts a cluster with the stream S, which n0 leads. The relay is between n1 and n0. The clients
+// belong to n1 and n2.
+func startWithSlowRoute(t *testing.T) (servers topo.Cluster, slow *topo.Relay, far, near jetstream.JetStream) {
+	slow = topo.NewRelay(t)
+	for i := range 3 {
+		servers = append(servers, servers.Start(t, i, slog.LevelInfo, func(i int, o *server.Options) {
+			o.JetStream, o.StoreDir, o.Streams.KeepLeaders = true, t.TempDir(), true
+			if i == 1 {
+				slow.Aim(servers[0].ClusterAddr())
+				o.Cluster.Routes = []*url.URL{{Scheme: "nats-route", Host: slow.Addr().String()}}
+			}
+		}))
+		servers.WaitForRoutes(t, topo.DefaultRoutes)
+	}
+	far, near = testkit.JetStream(t, servers[1]), testkit.JetStream(t, servers[2])
+	testkit.Eventually(t, "there is a stream", func() bool {
+		_, err := near.CreateStream(t.Context(), jetstream.StreamConfig{Name: "S", Subjects: []string{"s"}, Replicas: 3, AllowDirect: true})
+		return err == nil
+	})
+	lead(t, near, "n0")
+	publish(t, far, "first")
+	return servers, slow, far, near
+}
+
+// publish repeats a message until the stream has it.
+func publish(t *testing.T, js jetstream.JetStream, text string) (ack *jetstream.PubAck) {
+	t.Helper()
+	testkit.Eventually(t, text+" is stored", func() bool {
+		ack, _ = js.Publish(t.Context(), "s", []byte(text), jetstream.WithMsgID(text))
+		return ack != nil
+	})
+	return ack
+}
+
+// TestLateCopyOnARoute is TestLateCopyIsNotStored within a cluster.
+func TestLateCopyOnARoute(t *testing.T) {
+	servers, slow, far, near := startWithSlowRoute(t)
+	copies := testkit.Must[*nats.Subscription](t)(testkit.Connect(t, servers[0]).SubscribeSync("s"))
+	slow.Hold()
+	lead(t, near, "n2")
+	publish(t, far, "n1 knows the new leader")
+	stored := testkit.Must[*jetstream.PubAck](t)(far.Publish(t.Context(), "s", []byte("once"))).Sequence
+	lead(t, near, "n0")
+	publish(t, near, "n0 has subscribed")
+	slow.Release()
+	awaitText(t, copies, "once")
+	if ack := publish(t, near, "last"); ack.Sequence != stored+2 {
+		t.Errorf("two messages after %d, the sequence is %d", stored, ack.Sequence)
+	}
+}
+
+// TestConsumersFollowTheLeader: the official client pulls again as soon as the leader has stepped down, when there is no
+// new one yet. No responders would make it wait for half a minute.
+func TestConsumersFollowTheLeader(t *testing.T) {
+	_, _, far, near := startWithSlowRoute(t)
+	durable := testkit.Must[jetstream.Consumer](t)(far.CreateConsumer(t.Context(), "S", jetstream.ConsumerConfig{Durable: "c"}))
+	ordered := testkit.Must[jetstream.Consumer](t)(far.OrderedConsumer(t.Context(), "S", jetstream.OrderedConsumerConfig{}))
+	var last [2]atomic.Value
+	for i, c := range []jetstream.Consumer{durable, ordered} {
+		defer testkit.Must[jetstream.ConsumeContext](t)(c.Consume(func(m jetstream.Msg) { last[i].Store(string(m.Data())) })).Stop()
+	}
+	for _, name := range []string{"n0", "n2", "n1"} {
+		lead(t, near, name)
+		publish(t, near, name)
+		testkit.Eventually(t, name+" delivers", func() bool { return last[0].Load() == name && last[1].Load() == name })
+	}
+}
+
+// TestLostRequestsAreAnswered: when the route to the leader ends, the client's server answers what was on its way.
+func TestLostRequestsAreAnswered(t *testing.T) {
+	servers, slow, far, _ := startWithSlowRoute(t)
+	testkit.Must[jetstream.Consumer](t)(far.CreateConsumer(t.Context(), "S", jetstream.ConsumerConfig{Durable: "c", DeliverPolicy: jetstream.DeliverNewPolicy}))
+	nc := testkit.Connect(t, servers[1])
+	send := func(subject, body string, header nats.Header) *nats.Subscription {
+		sub := testkit.Must[*nats.Subscription](t)(nc.SubscribeSync(nats.NewInbox()))
+		if err := errors.Join(nc.PublishMsg(&nats.Msg{Subject: subject, Reply: sub.Subject, Header: header, Data: []byte(body)}), nc.Flush()); err != nil {
+			t.Fatal(err)
+		}
+		return sub
+	}
+	answered := send("$JS.API.DIRECT.GET.S.s", "", nil)
+	testkit.Must[*nats.Msg](t)(answered.NextMsg(testkit.Patience))
+	slow.Hold()
+	defer slow.Release()
+	pull := send("$JS.API.CONSUMER.MSG.NEXT.S.c", `{"batch":7,"expires":60000000000,"idle_heartbeat":30000000000}`, nil)
+	plain, withID := send("s", "", nil), send("s", "", nats.Header{"Nats-Msg-Id": {"1"}})
+	purge := send("$JS.API.STREAM.PURGE.S", "", nil)
+	slow.LoseDialers()
+	for _, c := range []struct {
+		sub  *nats.Subscription
+		want string
+	}{
+		{pull, "Description:[Leadership Change] Nats-Pending-Bytes:[0] Nats-Pending-Messages:[7]"}, {pull, "Status:[408]"},
+		{plain, `"err_code":10008`}, {withID, nats.ErrNoResponders.Error()}, {purge, `"err_code":10008`},
+	} {
+		m, err := c.sub.NextMsg(testkit.Patience)
+		got := fmt.Sprint(err)
+		if err == nil {
+			got = fmt.Sprint(m.Header, string(m.Data))
+		}
+		if !strings.Contains(got, c.want) {
+			t.Errorf("got %s, want %s", got, c.want)
+		}
+	}
+	if n, _, _ := answered.Pending(); n > 0 {
+		t.Error("a request is answered twice")
+	}
 }
 
 // awaitText reads messages until one has the text.

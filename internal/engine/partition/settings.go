@@ -81,7 +81,9 @@ func (s *settings) apply() {
 	}
 	config := s.latest()
 	p.batching.allow(config)
-	p.subs.subscribe(config.Subjects)
+	if !p.handingOver.Load() {
+		p.subs.subscribe(config.Subjects)
+	}
 	l.startSources(config)
 }
 

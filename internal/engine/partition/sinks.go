@@ -1,9 +1,8 @@
 package partition
 
 import (
-	"bytes"
-
 	"dunlin/internal/core/sublist"
+	"dunlin/internal/engine/broker"
 	"dunlin/internal/proto/jsapi"
 	"dunlin/internal/proto/wire"
 )
@@ -29,7 +28,7 @@ type FlowSink Tenant
 
 func (f *FlowSink) Deliver(run []wire.Msg, _ *sublist.Sub, b *sublist.Batch) (taken int) {
 	for i := range run {
-		stream, consumer, ok := flowAddress(run[i].Subject)
+		stream, consumer, ok := jsapi.ParseFlowAddress(run[i].Subject)
 		if !ok {
 			continue
 		}
@@ -40,19 +39,6 @@ func (f *FlowSink) Deliver(run []wire.Msg, _ *sublist.Sub, b *sublist.Batch) (ta
 	return taken
 }
 
-// flowAddress parses the subject of an answer to flow control: $JS.FC, optionally domain and account, then stream,
-// consumer and a random token.
-func flowAddress(subj []byte) (stream, consumer []byte, ok bool) {
-	tokens := bytes.Split(subj, []byte("."))
-	if len(tokens) == 7 {
-		tokens = tokens[2:]
-	}
-	if len(tokens) != 5 {
-		return nil, nil, false
-	}
-	return tokens[2], tokens[3], true
-}
-
 // pullSink receives requests for messages.
 type pullSink Tenant
 
@@ -61,6 +47,10 @@ func (s *pullSink) Deliver(run []wire.Msg, _ *sublist.Sub, b *sublist.Batch) (ta
 		to, ok := jsapi.ParseAddress(string(run[i].Subject))
 		if ok && (*Tenant)(s).Pull(&to, &run[i], b) {
 			taken++
+		} else if _, client := b.Origin.(broker.Sender); (b.Link != nil || !client) && len(run[i].Reply) > 0 {
+			// The client's own connection cannot report this. An ordered consumer ends with its leader, and its client
+			// creates another one when there are no responders.
+			s.Client.Publish(string(run[i].Reply), "", statusHeader("503"), nil)
 		}
 	}
 	return taken

@@ -16,6 +16,19 @@ type ingestSubs struct {
 	mu      sync.Mutex
 	subs    []*sublist.Sub
 	stopped bool
+	// retracted: other servers have been told to send nothing more. The subscriptions can then only end.
+	retracted bool
+}
+
+// retract makes other servers stop sending, while the stream still receives what is on its way.
+func (s *ingestSubs) retract() {
+	s.mu.Lock()
+	for _, sub := range s.subs {
+		s.p.Tenant.Account.Retract(sub)
+	}
+	s.retracted = true
+	s.mu.Unlock()
+	s.p.Tenant.Account.Tell(false)
 }
 
 func (s *ingestSubs) set(subjects []string) {
@@ -23,6 +36,9 @@ func (s *ingestSubs) set(subjects []string) {
 	defer s.mu.Unlock()
 	if s.stopped {
 		subjects = nil
+	}
+	if s.retracted && subjects != nil {
+		return
 	}
 	account, old := s.p.Tenant.Account, s.subs
 	s.subs = nil
@@ -37,8 +53,14 @@ func (s *ingestSubs) set(subjects []string) {
 		account.Subscribe(sub)
 	}
 	for _, sub := range old {
-		account.Unsubscribe(sub)
+		if s.retracted {
+			account.Subs.Remove(sub)
+			account.Notice(sub.Subject())
+		} else {
+			account.Unsubscribe(sub)
+		}
 	}
+	s.retracted = false
 }
 
 // subscribe makes the stream receive messages of exactly these subjects. Existing subscriptions continue without a gap.

@@ -48,6 +48,7 @@ func (a *API) Join(m *metagroup.Member) {
 // Add begins to answer the calls of an account.
 func (a *API) Add(t *partition.Tenant) {
 	s := &Service{Tenant: t, api: a, infos: sharedInfos{open: map[infoKey]*sharedInfo{}}}
+	s.standby.svc = s
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.services != nil {

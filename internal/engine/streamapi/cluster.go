@@ -100,7 +100,8 @@ func (r clusterRequest) stepDown(h partition.Handle, prefer *jsapi.Placement) {
 			r.fail(err)
 			return
 		}
-		h.StepDown(handOver)
+		h.StepDown(handOver, r.success)
+		return
 	}
 	r.success()
 }

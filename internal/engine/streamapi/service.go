@@ -28,6 +28,7 @@ type Service struct {
 	queue   callQueue // of the calls that change the cluster's list of streams
 	arrived arrivedCalls
 	infos   sharedInfos
+	standby standby
 }
 
 // Deliver implements sublist.Sink for API calls.
@@ -65,6 +66,9 @@ func (s *Service) subscribeAPI() {
 	if s.Limits() != nil && s.Env.Net != nil { // the leader of each stream subscribes to the other calls
 		for _, subj := range jsapi.Managing {
 			s.subscribe(s, subj)
+		}
+		if s.Account.Servers != nil { // otherwise no other server's interest can arrive
+			s.Account.SetStandby(&s.standby)
 		}
 		s.Account.Tell(false)
 		return
@@ -105,6 +109,7 @@ func (s *Service) unsubscribeAPI() {
 		}
 	}
 	s.subs = nil
+	s.Account.SetStandby(nil)
 }
 
 // dispatch passes a call to the goroutine that executes it: for frequent calls, that is the loop of the stream.
@@ -135,6 +140,11 @@ func (s *Service) dispatch(to *jsapi.Address, m *wire.Msg, b *sublist.Batch) boo
 		return s.Pull(to, m, b)
 	case jsapi.DirectGet:
 		return s.DirectGet(to, m, b)
+	case jsapi.StreamPurge, jsapi.ConsumerDelete, jsapi.ConsumerReset:
+		// An earlier leader may have executed its copy, and a second time would undo what clients have done since.
+		if p := s.Partition([]byte(to.Stream)); p != nil && p.PrecedesTerm(b) {
+			return s.accept(to, m, b, func(r *request) { r.fail(jsapi.ErrClusterNotAvail) })
+		}
 	}
 	return s.accept(to, m, b, (*request).start)
 }

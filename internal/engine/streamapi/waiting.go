@@ -215,6 +215,7 @@ func (s *Service) holdForLeader(to *jsapi.Address, m *wire.Msg, b *sublist.Batch
 			return false // that leader has received the call, too
 		}
 		last = !idempotent[to.Call]
+	case p.Group.Elected(): // the client's server may know that already, and then does not keep the call
 	case p.Group.LedElsewhere(), server && wire.Field(header, hdrResent) == nil:
 		return false
 	}

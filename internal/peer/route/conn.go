@@ -54,6 +54,9 @@ type Conn struct {
 	mode      atomic.Pointer[string]
 	leaving   map[string]uint32 // accounts that this pool connection stops carrying, each with the PONG that confirms it; under Peer.mu
 
+	requests requests
+	answers  answers
+
 	teller *announce.Teller
 	frames atomic.Pointer[replication.Link] // nil if the connection does not replicate
 
@@ -69,7 +72,11 @@ func New(nc net.Conn, id uint64, dial *mesh.Dial, at *url.URL, host Host, group 
 	c.Open(link.Setup{
 		Net: nc, ID: id, Number: "rid", Name: "Router", Kind: forward.Route, Owner: c, Group: group, Queue: limits,
 		Log: host.Log(), Totals: host.Totals(), Config: func() *link.Config { return &config.Load().Config }, Account: host.Account,
-		Sink: func(acc *account.Account) sublist.PeerSink { return c.peer.link(acc.Name) },
+		Sink: func(acc *account.Account) sublist.PeerSink {
+			l := c.peer.link(acc.Name)
+			l.owner.Store(acc)
+			return l
+		},
 	})
 	c.teller = c.newTeller()
 	c.HoldsBack(true)
@@ -98,7 +105,7 @@ func (c *Conn) teardown() {
 	if r := c.reg.Load(); r != nil && c.peer != nil {
 		c.peer.leave(c, r.Slot)
 	}
-	c.Forget()
+	c.forgetInterest()
 	name := ""
 	if info := c.remote.Load(); info != nil {
 		name = info.ServerName

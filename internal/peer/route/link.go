@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync/atomic"
 
+	"dunlin/internal/core/account"
 	"dunlin/internal/core/forward"
 	"dunlin/internal/core/sublist"
 	"dunlin/internal/engine/broker"
@@ -14,6 +15,7 @@ import (
 // Link is the receiving end of another server's interest in one account.
 type Link struct {
 	account string
+	owner   atomic.Pointer[account.Account] // nil until the other server has used the account
 	// conn carries the account; nil while no connection may carry messages.
 	conn atomic.Pointer[Conn]
 }
@@ -60,7 +62,9 @@ func (l *Link) Deliver(run []wire.Msg, _ *sublist.Sub, b *sublist.Batch) (taken 
 		}
 		before := c.Reserve(routewire.MsgSize(name, m, b.Via, nil) + routewire.OriginSize(b.Edge))
 		after := c.appendMsg(before, name, m, b, nil)
-		taken++
+		if taken++; len(m.Reply) > 0 {
+			l.noteRequest(c, m, b)
+		}
 		c.CountOut(1, int64(len(m.Body)))
 		if full, _ := c.Commit(after, len(after)-len(before)); full {
 			c.Unlock()
@@ -146,6 +150,9 @@ func (l *Link) deliverLine(c *Conn, m *wire.Msg, queues []string, alone bool, b 
 		after = routewire.AppendGroups(before, name, m, b.Via, queues)
 	} else {
 		after = c.appendMsg(before, name, m, b, queues)
+	}
+	if len(m.Reply) > 0 {
+		l.noteRequest(c, m, b)
 	}
 	c.CountOut(1, int64(len(m.Body)))
 	full, _ := c.Commit(after, len(after)-len(before))

@@ -125,6 +125,7 @@ func (c *Conn) message() {
 		return
 	}
 	c.Received(m)
+	c.noteAnswer(m)
 	in := c.in()
 	if in == nil {
 		return // the account is not kept
