@@ -47,12 +47,16 @@ func (w *Worklist[T]) Drain(visit func(T) (keep bool)) {
 	w.visiting = nil
 }
 
-// Items returns the listed items, including those of a Drain that is in progress. These may appear twice.
+// Items returns the listed items, including those of a Drain that is in progress.
 func (w *Worklist[T]) Items() (items []T) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	seen := map[*atomic.Bool]bool{}
 	for _, e := range slices.Concat(w.visiting, w.waiting) {
-		items = append(items, e.item)
+		if !seen[e.listed] {
+			seen[e.listed] = true
+			items = append(items, e.item)
+		}
 	}
 	return items
 }

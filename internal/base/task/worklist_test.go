@@ -19,8 +19,8 @@ func TestWorklist(t *testing.T) {
 			w.Add(1, &listed[1]) // it changes during its visit
 			w.Add(3, &listed[3]) // its visit is still to come
 		}
-		if !slices.Contains(w.Items(), n) {
-			t.Errorf("%d is not listed during its visit", n)
+		if items := w.Items(); !slices.Equal(items, []int{2, 0, 1, 3}) {
+			t.Errorf("during the visit of %d, the items are %v", n, items)
 		}
 		return n == 0
 	})

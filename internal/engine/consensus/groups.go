@@ -46,7 +46,7 @@ type Groups struct {
 	up    map[Node]int // the servers that are up, and how many of their audits are missing
 	// sleeping has the groups that are not awake, by the server of their leader. Neither leader nor term changes while
 	// a group sleeps.
-	sleeping map[Node]map[*Log]led
+	sleeping map[Node]map[*Log]sleeper
 	news     []news // that the groups do not know yet
 
 	full   atomic.Bool                   // the journal refuses messages
@@ -58,7 +58,7 @@ type Groups struct {
 
 // New starts the clock.
 func New(o Options) *Groups {
-	gs := &Groups{o: o, byID: map[journal.ID]*Log{}, awake: map[*Log]bool{}, sleeping: map[Node]map[*Log]led{}, up: map[Node]int{}}
+	gs := &Groups{o: o, byID: map[journal.ID]*Log{}, awake: map[*Log]bool{}, sleeping: map[Node]map[*Log]sleeper{}, up: map[Node]int{}}
 	gs.unfit.Store(new(map[Node]bool))
 	o.Tasks.Go("consensus clock", func(ctx context.Context) {
 		t := time.NewTicker(tick)
@@ -222,7 +222,7 @@ func (gs *Groups) Open(id journal.ID, saved Saved, owner Owner) (*Log, error) {
 	l.stopped, l.suspended, l.kept, l.asleep, l.backlog, l.outOfSpace = false, false, kept{}, false, nil, false
 	gs.mu.Lock()
 	gs.byID[id] = l
-	l.unlist()
+	gs.unlist(l)
 	gs.awake[l] = true
 	gs.mu.Unlock()
 	return l, nil
@@ -387,7 +387,7 @@ func (l *Log) stop() {
 	l.mu.Unlock()
 	l.groups.mu.Lock()
 	defer l.groups.mu.Unlock()
-	l.unlist()
+	l.groups.unlist(l)
 	if l.groups.byID[l.id] == l {
 		delete(l.groups.byID, l.id)
 	}

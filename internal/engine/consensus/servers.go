@@ -149,7 +149,7 @@ func (l *Log) noteSleep() {
 	l.asleep = !l.asleep
 	l.groups.mu.Lock()
 	defer l.groups.mu.Unlock()
-	if l.unlist(); !l.asleep {
+	if l.groups.unlist(l); !l.asleep {
 		l.groups.awake[l] = true
 		return
 	}
@@ -157,18 +157,45 @@ func (l *Log) noteSleep() {
 		l.sleepsUnder = l.Server(l.group.leader)
 	}
 	if l.groups.sleeping[l.sleepsUnder] == nil {
-		l.groups.sleeping[l.sleepsUnder] = map[*Log]led{}
+		l.groups.sleeping[l.sleepsUnder] = map[*Log]sleeper{}
 	}
-	l.groups.sleeping[l.sleepsUnder][l] = led{l.id, l.group.leading().term}
+	l.groups.sleeping[l.sleepsUnder][l] = sleeper{led{l.id, l.group.leading().term}, l.group.leads && l.group.allMatch()}
+}
+
+// sleeper is the state in which a group fell asleep.
+type sleeper struct {
+	led
+	complete bool // this server leads, and every member has all entries
+}
+
+// allMatch reports, on the leader, whether every member has all entries, including members whose server is down.
+func (g *Group) allMatch() bool {
+	return !slices.ContainsFunc(g.status().Replicas, func(r ReplicaStatus) bool { return r.Lacks > 0 })
+}
+
+// MayLag lists the groups that this server may lead, and in which a replica on another server may be behind or silent.
+func (gs *Groups) MayLag(server Node) (ids []journal.ID) {
+	gs.mu.RLock()
+	defer gs.mu.RUnlock()
+	for l := range gs.awake {
+		ids = append(ids, l.id)
+	}
+	missing, up := gs.up[server]
+	for _, s := range gs.sleeping[ledHere] {
+		if !s.complete || !up || missing >= auditsMissed {
+			ids = append(ids, s.id)
+		}
+	}
+	return ids
 }
 
 // ledHere stands for this server in Groups.sleeping.
 const ledHere Node = 0
 
-// unlist removes the group from the awake and the sleeping ones. The caller holds the lock of the groups.
-func (l *Log) unlist() {
-	delete(l.groups.awake, l)
-	delete(l.groups.sleeping[l.sleepsUnder], l)
+// unlist removes a group from the awake and the sleeping ones. The caller holds gs.mu.
+func (gs *Groups) unlist(l *Log) {
+	delete(gs.awake, l)
+	delete(gs.sleeping[l.sleepsUnder], l)
 }
 
 // mayLead lists the groups that are awake, or that this server led when they fell asleep.

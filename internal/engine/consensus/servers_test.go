@@ -221,3 +221,44 @@ func TestAuditFindsGroupsWithoutLeader(t *testing.T) {
 		}
 	})
 }
+
+// TestSleepingGroupsThatLag: a group that has slept since a server missed an entry is listed, even before the group has
+// noticed that the server is back. Other sleeping groups are not.
+func TestSleepingGroupsThatLag(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := &fleet{t: t, ships: map[Node]*ship{}}
+		for self := range Node(3) {
+			f.start(self+1, slices.Repeat([][]Node{{11, 12, 13}}, 2))
+		}
+		gs := f.ships[1].groups
+		gs.Up(2)
+		gs.Up(3)
+		f.ships[2].groups.Up(1)
+		f.ships[3].groups.Up(1)
+		for n := range 2 {
+			for time.Sleep(3 * time.Second); f.ships[1].leads[n].Load() == 0; time.Sleep(time.Second) {
+				f.each(func(_ Node, s *ship) { s.logs[n].HandOverTo(11) })
+			}
+		}
+		if time.Sleep(3 * time.Second); len(gs.MayLag(3)) > 0 {
+			t.Errorf("groups %v are listed, although nothing is missing", gs.MayLag(3))
+		}
+		f.kill(3)
+		gs.Down(3)
+		if _, err := f.ships[1].logs[1].Propose([]byte("x"), journal.Publish); err != nil {
+			t.Fatal(err)
+		}
+		if time.Sleep(3 * time.Second); len(gs.MayLag(3)) != 2 || len(gs.ticking()) > 0 {
+			t.Errorf("while the server is down, groups %v are listed, and %d are awake", gs.MayLag(3), len(gs.ticking()))
+		}
+		gs.mu.Lock()
+		gs.up[3] = 0
+		gs.mu.Unlock()
+		if list := gs.MayLag(3); !slices.Equal(list, []journal.ID{1001}) {
+			t.Errorf("when the server is back, groups %v are listed", list)
+		}
+		for self := range f.ships {
+			f.kill(self)
+		}
+	})
+}

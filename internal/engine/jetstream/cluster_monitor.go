@@ -55,17 +55,15 @@ type behindCall[T any] struct {
 
 // answerBehind lists the streams that this server leads, and whose replica on the given server is not current.
 func (e *Engine) answerBehind(server consensus.Node, _ *behindCall[bool]) (list behindCall[[]string]) {
-	for _, t := range e.env.Enabled() {
-		for _, p := range t.Partitions() {
-			log := p.Log()
-			if log == nil || !p.IsLeader() {
-				continue
-			}
-			servers := p.Assignment().Locations()
-			for _, r := range log.Status().Replicas {
-				if servers[r.Replica] == server && !peerrpc.IsCurrent(r) {
-					list.Behind = append(list.Behind, t.Account.Name+" > "+p.Name)
-				}
+	for _, id := range e.env.Net.Groups.MayLag(server) {
+		p := e.env.Partition(id)
+		if p == nil || p.Log() == nil || !p.IsLeader() {
+			continue
+		}
+		servers := p.Assignment().Locations()
+		for _, r := range p.Log().Status().Replicas {
+			if servers[r.Replica] == server && !peerrpc.IsCurrent(r) {
+				list.Behind = append(list.Behind, p.Tenant.Account.Name+" > "+p.Name)
 			}
 		}
 	}
@@ -116,7 +114,7 @@ func (e *Engine) ClusterHealth(metaOnly bool) *sysapi.HealthFault {
 			if leader == 0 {
 				return fault("JetStream stream '%s > %s' is not current", t.Account.Name, p.Name)
 			}
-			leaders[p.Assignment().Locations()[leader]] = true
+			leaders[log.Server(leader)] = true
 		}
 	}
 	var behind []string

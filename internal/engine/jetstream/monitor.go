@@ -77,11 +77,8 @@ func (e *Engine) Jsz(q *sysapi.JszQuery, into *sysapi.Jsz) {
 			if p.Fault() != nil {
 				into.Stopped++
 			}
-			if log := p.Log(); log != nil {
+			if p.Log() != nil {
 				into.HAAssets++
-				if !e.env.Net.HasLeader(log, p.Assignment().Locations()) {
-					into.Leaderless++
-				}
 			}
 			if q.Raft && p.IsLeader() {
 				into.StreamsLeader++
@@ -89,6 +86,9 @@ func (e *Engine) Jsz(q *sysapi.JszQuery, into *sysapi.Jsz) {
 			}
 		}
 	}
+	into.Leaderless = len(e.env.SelectUnsettled(func(p *partition.Partition) bool {
+		return p.Log() != nil && !p.Tenant.Closing.Load() && !e.env.Net.HasLeader(p.Log(), p.Assignment().Locations())
+	}))
 	into.LeaderChanges = e.env.TakenOver.Load()
 	if g := e.member.Group(); g != nil {
 		into.Meta = g.Describe()
