@@ -16,6 +16,7 @@ import (
 	"dunlin/internal/base/disk"
 	"dunlin/internal/engine/catalog"
 	"dunlin/internal/engine/consensus"
+	"dunlin/internal/engine/jetstream"
 	"dunlin/internal/engine/replica"
 	"dunlin/internal/testkit"
 	"dunlin/internal/testkit/streamtest"
@@ -426,6 +427,95 @@ func TestUnreplicatedStreamDoesNotReopenWithLess(t *testing.T) {
 		time.Sleep(time.Minute)
 		if answer := w.Call("s", "second"); !strings.Contains(answer, "is missing") {
 			t.Error(answer)
+		}
+	})
+}
+
+// laggingDisk takes some time for each sync of the journal.
+type laggingDisk struct {
+	disk.FS
+	lag *atomic.Int64
+}
+
+type laggingFile struct {
+	disk.File
+	lag *atomic.Int64
+}
+
+func (d laggingDisk) Open(name string) (disk.File, error)   { return d.wrap(name, d.FS.Open) }
+func (d laggingDisk) Create(name string) (disk.File, error) { return d.wrap(name, d.FS.Create) }
+
+func (d laggingDisk) wrap(name string, open func(string) (disk.File, error)) (disk.File, error) {
+	f, err := open(name)
+	if err != nil || !strings.Contains(name, "journal") {
+		return f, err
+	}
+	return laggingFile{f, d.lag}, nil
+}
+
+func (f laggingFile) Sync() error {
+	time.Sleep(time.Duration(f.lag.Load()))
+	return f.File.Sync()
+}
+
+// TestFollowerReopensUnderLoad: at any moment, some of its entries are waiting for the disk.
+func TestFollowerReopensUnderLoad(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		lag := new(atomic.Int64)
+		f := streamtest.NewCluster(t)
+		f.Create(`{"name":"S","subjects":["s"],"num_replicas":3}`)
+		fs := f.Kill(2)
+		f.WrapDisk = func(fs disk.FS) disk.FS { return laggingDisk{fs, lag} }
+		f.Start(2, fs)
+		time.Sleep(5 * time.Second)
+		makeLeader(f, 1)
+		lag.Store(int64(50 * time.Millisecond))
+		failing := failFiles(fs, syscall.EIO, disk.OpCreate)
+		follower := f.All()[2].Engine.Partition("A", "S")
+		for n := 0; follower.Fault() == nil; n++ {
+			if f.All()[1].Call("s", strings.Repeat("x", 5000)); n == 100 {
+				t.Fatal("the follower does not go offline")
+			}
+			time.Sleep(13 * time.Millisecond)
+		}
+		failing.Store(false)
+		for n := 0; follower.Fault() != nil; n++ {
+			if f.All()[1].Call("s", "more"); n == 200 {
+				t.Fatal("the follower stays offline")
+			}
+			time.Sleep(13 * time.Millisecond)
+		}
+		lag.Store(0)
+	})
+}
+
+// TestReopeningWaitsForTheJournal: the stream goes offline while one of its commands is still being written. Its index
+// must not be given to another command.
+func TestReopeningWaitsForTheJournal(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		lag := new(atomic.Int64)
+		w := streamtest.Start(t, disk.NewMem(), func(o *jetstream.Options) { o.FS = laggingDisk{o.FS, lag} })
+		defer func() { w.Stop() }()
+		w.API("STREAM.CREATE.S", `{"name":"S","subjects":["s"]}`, nil)
+		w.Call("s", strings.Repeat("x", 60_000))
+		lag.Store(int64(3 * time.Second))
+		failing := failFiles(w.FS, syscall.EIO, disk.OpCreate)
+		w.Ask("s", strings.Repeat("x", 10_000)) // needs a new segment
+		time.Sleep(time.Second)
+		w.Ask("s", "pending")
+		time.Sleep(2100 * time.Millisecond)
+		failing.Store(false)
+		lag.Store(0)
+		p := w.Engine.Partition("A", "S")
+		if p.Fault() == nil {
+			t.Fatal("the stream is not offline")
+		}
+		w.Until("the stream is online", func() bool { return p.Fault() == nil })
+		w.Call("s", "last")
+		want := w.AwaitMessages("S", 4)
+		w = w.Kill()
+		if got := w.AwaitMessages("S", 4); !slices.Equal(got, want) {
+			t.Errorf("after a restart, the stream has %.20q, want %.20q", got, want)
 		}
 	})
 }

@@ -506,3 +506,63 @@ func TestAnUnreadableSegment(t *testing.T) {
 		}
 	}
 }
+
+// TestDamageWhileOpenIsRemembered: the owner learns of the damage, even if the error only went to a client.
+func TestDamageWhileOpenIsRemembered(t *testing.T) {
+	for name, harm := range map[string]func(fs disk.FS, name string) error{
+		"deleted":   disk.Remove,
+		"truncated": func(fs disk.FS, name string) error { return disk.Replace(fs, name, nil) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			opts := filled(t, false)
+			s, _, err := Open(opts)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer s.Close()
+			g := s.segments[0]
+			if err := s.load(g); err != nil {
+				t.Fatal(err)
+			}
+			g.file.Close() // as if other segments had been read since
+			g.file = nil
+			s.notOpen(g)
+			if err := harm(opts.FS, s.path(g.number)); err != nil {
+				t.Fatal(err)
+			}
+			if _, _, err := s.Load(s.First()); err == nil || s.Damaged() == nil {
+				t.Errorf("reading: %v; damage: %v", err, s.Damaged())
+			}
+		})
+	}
+}
+
+// TestAStateThatWasNotSynced: the checkpoint may only be in the cache, so the log must not be released because of it.
+func TestAStateThatWasNotSynced(t *testing.T) {
+	opts := filled(t, false)
+	s, before, err := Open(opts)
+	if err != nil {
+		t.Fatal(err)
+	}
+	mem := opts.FS.(*disk.Mem)
+	mem.Script(func(op disk.Op, name string) error {
+		if op == disk.OpSync && strings.HasSuffix(name, ".state") {
+			return syscall.EIO
+		}
+		return nil
+	})
+	c, err := s.Checkpoint(before.Applied + 1)
+	if err != nil || s.Finish(c, c.Write()) == nil {
+		t.Fatalf("the checkpoint has not failed as expected: %v", err)
+	}
+	s.Close()
+	mem.Script(nil)
+	s, after, err := Open(opts)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer s.Close()
+	if after.Applied != before.Applied {
+		t.Errorf("the state is after command %d, want %d", after.Applied, before.Applied)
+	}
+}
