@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"dunlin/internal/base/task"
@@ -20,7 +21,8 @@ import (
 // minute. So the standby holds these messages. No server has received them, so it is safe to send them later.
 type standby struct {
 	svc     *Service
-	emptied task.Signal // a queue has been sent
+	calls   atomic.Int64 // API calls that wait for a leader
+	emptied task.Signal  // a queue or a call has stopped waiting
 
 	mu     sync.Mutex
 	queues map[heldKey][]account.Request
@@ -131,13 +133,13 @@ func (sb *standby) release(ctx context.Context, key heldKey, subj string) {
 	delete(sb.queues, key)
 }
 
-// PassOn returns when the messages that this server holds for new leaders have been sent to them, or ctx ends.
+// PassOn returns when the messages and calls that this server holds for new leaders have been sent, or ctx ends.
 func (a *API) PassOn(ctx context.Context) {
 	a.mu.RLock()
 	services := slices.Collect(maps.Values(a.services))
 	a.mu.RUnlock()
 	for _, s := range services {
-		if s.Account.Standby() == nil {
+		if s.Limits() == nil {
 			continue
 		}
 		sb := &s.standby
@@ -146,7 +148,7 @@ func (a *API) PassOn(ctx context.Context) {
 			w.Watch(&sb.emptied)
 			sb.mu.Lock()
 			defer sb.mu.Unlock()
-			return len(sb.queues) == 0
+			return len(sb.queues) == 0 && sb.calls.Load() == 0
 		})
 		s.Client.Settle(ctx)
 	}

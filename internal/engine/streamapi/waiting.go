@@ -28,7 +28,11 @@ func (r *request) await(decide func(*task.Waiter) (next func()), otherwise func(
 	if r.deadline.IsZero() {
 		r.deadline = time.Now().Add(leaderWait)
 	}
+	standby := &r.svc.standby
+	standby.calls.Add(1)
 	r.later(func(ctx context.Context) {
+		defer standby.emptied.Notify()
+		defer standby.calls.Add(-1)
 		ctx, cancel := context.WithDeadline(ctx, r.deadline)
 		defer cancel()
 		var interest task.Signal
