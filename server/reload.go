@@ -110,3 +110,11 @@ func (s *Server) reloadClients(_, opts *Options) {
 		s.log.Info(fmt.Sprintf("Closed %d connections to fall within max_connections", n))
 	}
 }
+
+// exclusively runs do after the start, while no reload runs.
+func (s *Server) exclusively(do func()) {
+	<-s.opened
+	s.reloads.Lock()
+	defer s.reloads.Unlock()
+	do()
+}

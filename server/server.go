@@ -185,7 +185,7 @@ func (s *Server) initParts(opts *Options) {
 	}, opts.MaxClosedClients)
 	s.idle.env, s.idle.clients = &s.env, &s.clients
 	s.loginDelays = loginDelays{env: &s.env, total: &s.status.Totals.AuthFailures}
-	s.streams = streams{env: &s.env, neighbours: &s.tenants.servers, tenants: &s.tenants, operator: s.operator, reloadOptions: s.ReloadOptions}
+	s.streams = streams{env: &s.env, neighbours: &s.tenants.servers, tenants: &s.tenants, operator: s.operator, reloadOptions: s.ReloadOptions, exclusively: s.exclusively}
 	h := (*host)(s)
 	s.nats = natsPort{listener: listener{env: &s.env, texts: natsTexts}, host: h}
 	s.mqtt = mqttPort{

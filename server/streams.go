@@ -30,9 +30,11 @@ type streams struct {
 	tenants       *tenants
 	operator      *operator.Mode // nil without an operator
 	reloadOptions func(*Options) error
+	exclusively   func(func()) // runs a function while no reload does
+	restarting    atomic.Bool  // see restartStreams
 
 	engine atomic.Pointer[jetstream.Engine] // nil without streams
-	off    atomic.Pointer[string]           // why there are no streams although they are configured
+	off    atomic.Pointer[error]            // why there are no streams although they are configured
 	net    atomic.Pointer[replication.Net]  // to the streams of other servers; nil without a cluster
 
 	adjusting atomic.Bool // a reload is in progress that makes room for the streams of a nats-server
@@ -47,7 +49,7 @@ func (s *streams) startStreams(opts *Options) error {
 		return nil
 	}
 	if why := opts.StreamsOff(); why != "" {
-		s.off.Store(&why) // warn has already logged it
+		s.off.Store(new(errors.New(why))) // warn has already logged it
 		return nil
 	}
 	dir, err := opts.StreamsDir()
@@ -56,7 +58,7 @@ func (s *streams) startStreams(opts *Options) error {
 	}
 	if foreign := filepath.Join(dir, "jetstream"); hasFiles(foreign) {
 		why := fmt.Sprintf("jetstream has no effect: %s holds the streams of nats-server, which Dunlin does not read and has not touched; name another store_dir", foreign)
-		s.off.Store(&why)
+		s.off.Store(new(errors.New(why)))
 		s.log.Warn(why)
 		return nil
 	}
@@ -146,6 +148,10 @@ func (s *streams) leaveStreams() {
 
 func (s *streams) stopStreams() {
 	s.off.Store(nil)
+	s.closeStreams()
+}
+
+func (s *streams) closeStreams() {
 	if e := s.engine.Swap(nil); e != nil {
 		s.logClose("streams", e.Close())
 		s.stopReplicating()
@@ -157,7 +163,7 @@ func (s *streams) streamOptions(o *Options, dir string) jetstream.Options {
 	return jetstream.Options{
 		FS: disk.OS, Dir: dir, Tasks: s.group, Log: s.log, Server: o.ServerName, ID: s.id, Requests: int64(j.RequestQueue), Domain: j.Domain, Keys: vault.Keys{Now: j.Key, Previous: j.PreviousKey}, Strict: !j.Lenient, KeepLeaders: j.KeepLeaders, Version: version.NATS,
 		SyncInterval: j.SyncInterval, BufferedBytes: j.MaxBufferedSize, BufferedMsgs: j.MaxBufferedMsgs, Limits: streamBounds(o),
-		Members: s.members(o),
+		Members: s.members(o), Restart: s.restartStreams,
 	}
 }
 
@@ -249,7 +255,7 @@ func limitOf[T int | int64](n T) T {
 // whyOff explains why there are no streams although they are configured.
 func (s *streams) whyOff() error {
 	if why := s.off.Load(); why != nil {
-		return errors.New(*why)
+		return *why
 	}
 	return nil
 }

@@ -27,10 +27,10 @@ func ReadSealed(fsys FS, path, magic string, into any) error {
 	}
 	head := len(magic) + 4
 	if len(text) < head || string(text[:len(magic)]) != magic {
-		return fmt.Errorf("%s does not begin with %q: another version of dunlin has written it, or it is damaged", path, magic)
+		return WrongMagic(path, text, magic)
 	}
 	if want, got := binary.LittleEndian.Uint32(text[len(magic):]), crc32.Checksum(text[head:], castagnoli); got != want {
-		return fmt.Errorf("%s is damaged: its checksum is %08x, not %08x", path, got, want)
+		return Damaged("%s is damaged: its checksum is %08x, not %08x", path, got, want)
 	}
 	if err := json.Unmarshal(text[head:], into); err != nil {
 		return fmt.Errorf("%s: %w", path, err)

@@ -127,7 +127,7 @@ func (k *key) lock(head, own []byte) {
 
 var (
 	errOtherKey = errors.New("the file is encrypted with another key")
-	errDamaged  = errors.New("the beginning of the file is damaged, so it cannot be decrypted")
+	errDamaged  = disk.Damaged("the beginning of the file is damaged, so it cannot be decrypted")
 )
 
 // unlock returns the file's own key.

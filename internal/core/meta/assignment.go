@@ -147,3 +147,27 @@ func (a *Assignment) ContinuesFrom(have *Assignment, self raftid.Node) bool {
 	mine, old := a.ReplicaOn(self), have.ReplicaOn(self)
 	return !a.Deleted && a.Rescue != nil && mine != nil && old != nil && *old != *mine && slices.Contains(a.Rescue.Was, *old) && slices.Contains(a.InitialVoters, *mine)
 }
+
+// SameOrigin reports whether two assignments of a stream have the same history, which a rescue or a copy would have forked.
+func (a *Assignment) SameOrigin(other *Assignment) bool {
+	return slices.EqualFunc(a.origin(), other.origin(), func(x, y ReplicaRef) bool { return x.Number == y.Number })
+}
+
+// MovedTo returns a copy in which the replicas of one server are on another one, with the same numbers.
+func (a *Assignment) MovedTo(from, to raftid.Node) *Assignment {
+	moved := func(list []ReplicaRef) []ReplicaRef {
+		list = slices.Clone(list)
+		for i := range list {
+			if list[i].Server == from {
+				list[i].Server = to
+			}
+		}
+		return list
+	}
+	next := *a
+	next.InitialVoters, next.Replicas, next.Leaving = moved(a.InitialVoters), moved(a.Replicas), moved(a.Leaving)
+	if a.Rescue != nil {
+		next.Rescue = &Rescue{Term: a.Rescue.Term, Was: moved(a.Rescue.Was)}
+	}
+	return &next
+}

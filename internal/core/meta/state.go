@@ -63,6 +63,9 @@ type Server struct {
 	Cluster string      `json:"cluster,omitempty"`
 	Tags    []string    `json:"tags,omitempty"`
 	Version int         `json:"level,omitempty"` // the latest Version that it supports
+	// Twin means that it has run at the same time as another server with its name, so neither replaces the other. No
+	// command depends on it.
+	Twin bool `json:"twin,omitempty"`
 }
 
 // Version is the latest version of the commands. A new version takes effect by a command, once all servers support it:

@@ -31,7 +31,8 @@ const (
 )
 
 const (
-	catalogFile     = "catalog"
+	// File is the name of the catalog in its directory.
+	File            = "catalog"
 	messagesDirName = "messages" // contains a directory for each stream
 )
 
@@ -252,7 +253,7 @@ func (c *Catalog) Forget(id journal.ID) {
 	c.last = id
 }
 
-func (c *Catalog) path() string { return filepath.Join(c.dir, catalogFile) }
+func (c *Catalog) path() string { return filepath.Join(c.dir, File) }
 
 // load reads the file: the magic, a checksum, the applied index, and the assignments as JSON.
 func (c *Catalog) load() error {
@@ -268,10 +269,10 @@ func (c *Catalog) load() error {
 		rest, ok = bytes.CutPrefix(text, []byte(replicatedMagic))
 	}
 	if !ok || len(rest) < 12 {
-		return fmt.Errorf("%s does not begin with %q: another version of dunlin has written it, or it is damaged", c.path(), catalogMagic)
+		return disk.WrongMagic(c.path(), text, replicatedMagic)
 	}
 	if sum := crc32.ChecksumIEEE(rest[4:]); sum != binary.LittleEndian.Uint32(rest) {
-		return fmt.Errorf("%s is damaged: its checksum is %08x, not %08x", c.path(), sum, binary.LittleEndian.Uint32(rest))
+		return disk.Damaged("%s is damaged: its checksum is %08x, not %08x", c.path(), sum, binary.LittleEndian.Uint32(rest))
 	}
 	c.applied = binary.LittleEndian.Uint64(rest[4:])
 	var list []*meta.Assignment
@@ -284,6 +285,16 @@ func (c *Catalog) load() error {
 	return nil
 }
 
+// Reset writes an empty catalog in place of one that is lost. Its group of the journal must be empty.
+func Reset(fs disk.FS, dir string) error {
+	return disk.Replace(fs, filepath.Join(dir, File), encode(replicatedMagic, 0, []byte("[]")))
+}
+
+func encode(magic string, applied uint64, list []byte) []byte {
+	body := append(binary.LittleEndian.AppendUint64(nil, applied), list...)
+	return append(binary.LittleEndian.AppendUint32([]byte(magic), crc32.ChecksumIEEE(body)), body...)
+}
+
 // checkNew makes sure that a missing file has never existed: if it was lost, all streams would seem to be deleted.
 func (c *Catalog) checkNew() error {
 	list, err := c.fs.List(filepath.Join(c.dir, messagesDirName))
@@ -291,7 +302,7 @@ func (c *Catalog) checkNew() error {
 		return nil
 	}
 	if err == nil {
-		err = fmt.Errorf("%s is missing, and there are messages of %d streams; bring the folder back from a backup", c.path(), len(list))
+		err = disk.Damaged("%s is missing, and there are messages of %d streams; bring the folder back from a backup", c.path(), len(list))
 	}
 	return err
 }
@@ -321,9 +332,7 @@ func (c *Catalog) Save() error {
 	if err != nil {
 		return err
 	}
-	body := append(binary.LittleEndian.AppendUint64(nil, applied), text...)
-	whole := binary.LittleEndian.AppendUint32([]byte(magic), crc32.ChecksumIEEE(body))
-	if err := disk.Replace(c.fs, c.path(), append(whole, body...)); err != nil {
+	if err := disk.Replace(c.fs, c.path(), encode(magic, applied, text)); err != nil {
 		c.mu.Lock()
 		c.changed = true
 		c.mu.Unlock()

@@ -9,8 +9,13 @@ func checkpointKey(id journal.ID) journal.ID { return ^id }
 
 // Checkpointed is the highest index that a replica on this server has passed to [Log.NoteCheckpoint], or 0.
 func (gs *Groups) Checkpointed(id journal.ID, replica Node) uint64 {
-	v, _ := gs.o.Votes.Of(checkpointKey(id), replica)
-	return v.Changed.Index
+	return gs.o.Votes.Checkpointed(id, replica)
+}
+
+// Checkpointed is [Groups.Checkpointed] before there are any groups.
+func (v *Votes) Checkpointed(id journal.ID, replica Node) uint64 {
+	vote, _ := v.Of(checkpointKey(id), replica)
+	return vote.Changed.Index
 }
 
 // NoteCheckpoint records that a checkpoint up to an index is durable. It has to precede Release, so that the record

@@ -155,6 +155,9 @@ func (g *Group) Receive(m *pb.Message) (Effects, error) {
 		}
 	}
 	e, err := g.step(func() error {
+		if g.hasForgotten(m) {
+			return ErrForgotten
+		}
 		if err := g.noteMessage(m); err != nil {
 			return err
 		}

@@ -34,6 +34,8 @@ type Options struct {
 	Send func(to Node, frame []byte) bool
 	// UnappliedMax is how many bytes may wait to be synced or applied before followers accept no more; 0: 256 MiB.
 	UnappliedMax int64
+	// Forgotten, unless nil, is called with [ErrForgotten]. It must not wait.
+	Forgotten func(error)
 }
 
 // Groups runs the Raft groups of one server: it provides them with a clock, a disk and a network.
@@ -292,6 +294,9 @@ func (l *Log) do(e Effects, err error) {
 	if !errors.Is(err, journal.ErrClosed) { // otherwise the server is shutting down
 		l.resign()
 		l.owner.Failed(err)
+	}
+	if errors.Is(err, ErrForgotten) && l.groups.o.Forgotten != nil {
+		l.groups.o.Forgotten(err)
 	}
 }
 

@@ -17,7 +17,8 @@ import (
 const VotesGroup journal.ID = 2
 
 const (
-	votesFile  = "votes"
+	// VotesFile is the name of the file in its directory.
+	VotesFile  = "votes"
 	votesMagic = "dunlin votes 1\n"
 	voteSize   = 48
 )
@@ -82,7 +83,7 @@ func (v *Votes) former(id journal.ID, saved *Saved) (Vote, bool) {
 	return Vote{}, false
 }
 
-var errVote = errors.New("a vote in the journal is damaged")
+var errVote = disk.Damaged("a vote in the journal is damaged")
 
 func (v *Votes) apply(index uint64, body []byte) error {
 	if len(body) != voteSize {
@@ -138,7 +139,7 @@ func (v *Votes) Committed(at journal.Position, body []byte) {
 // Failed implements journal.Owner. The groups fail as well.
 func (v *Votes) Failed(error) {}
 
-func (v *Votes) path() string { return filepath.Join(v.dir, votesFile) }
+func (v *Votes) path() string { return filepath.Join(v.dir, VotesFile) }
 
 // Save writes the file, so that the journal need not keep the votes. It contains the magic, a CRC-32C of the rest, the
 // index of the last vote, and the votes.
@@ -171,9 +172,11 @@ func (v *Votes) load() error {
 		return err
 	}
 	const head = len(votesMagic) + 4
-	if len(text) < head+8 || string(text[:len(votesMagic)]) != votesMagic ||
-		binary.LittleEndian.Uint32(text[len(votesMagic):]) != crc32.Checksum(text[head:], castagnoli) || (len(text)-head-8)%voteSize != 0 {
-		return fmt.Errorf("%s is damaged, or another version of dunlin has written it", v.path())
+	if len(text) < head+8 || string(text[:len(votesMagic)]) != votesMagic {
+		return disk.WrongMagic(v.path(), text, votesMagic)
+	}
+	if binary.LittleEndian.Uint32(text[len(votesMagic):]) != crc32.Checksum(text[head:], castagnoli) || (len(text)-head-8)%voteSize != 0 {
+		return disk.Damaged("%s is damaged", v.path())
 	}
 	v.applied = binary.LittleEndian.Uint64(text[head:])
 	applied := v.applied

@@ -14,22 +14,27 @@ import (
 )
 
 // joinCluster connects the engine to the other servers and their meta group.
-func (e *Engine) joinCluster() error {
+func (e *Engine) joinCluster(report *journal.Report) error {
 	if e.o.Domain != "" {
 		if err := e.loadNeighbour(); err != nil {
 			return err
 		}
 	}
-	votes, err := consensus.OpenVotes(e.o.FS, e.o.Dir, e.journal)
+	o := metagroup.Options{FS: e.o.FS, Dir: e.o.Dir, Log: e.log, Tasks: e.tasks, Quota: e.env.Quota, Restart: e.restart}
+	r := recovery{Engine: e}
+	if e.o.Members.InitialVoters == nil {
+		r.renewal = &metagroup.Renewal{Options: o, Node: e.o.Members.Node}
+	}
+	votes, err := r.open(report)
 	if err != nil {
 		return err
 	}
-	host := &reconciler{Engine: e, Locker: e.changing, unopened: map[journal.ID]*partition.Partition{}}
-	m, err := metagroup.Open(metagroup.Options{FS: e.o.FS, Dir: e.o.Dir, Log: e.log, Tasks: e.tasks, Catalog: e.catalog, Quota: e.env.Quota, Host: host}, e.o.Members)
+	o.Catalog, o.Host = e.catalog, &reconciler{Engine: e, Locker: e.changing, unopened: map[journal.ID]*partition.Partition{}}
+	m, err := metagroup.Open(o, e.o.Members)
 	if err != nil {
 		return err
 	}
-	n := peerrpc.New(peerrpc.Options{Members: e.o.Members, Self: m.Node(), Name: e.o.Server, Journal: e.journal, Votes: votes, Tasks: e.tasks, Log: e.log, NameOf: m.NameOf, UnappliedMax: e.o.UnappliedMax})
+	n := peerrpc.New(peerrpc.Options{Members: e.o.Members, Self: m.Node(), Name: e.o.Server, Journal: e.journal, Votes: votes, Tasks: e.tasks, Log: e.log, NameOf: m.NameOf, Forgotten: m.Renew, UnappliedMax: e.o.UnappliedMax})
 	e.member = m
 	e.env.Join(n, m)
 	e.api.Join(m)
@@ -38,8 +43,14 @@ func (e *Engine) joinCluster() error {
 	peerrpc.Serve(n, "stored", stored.receive)
 	e.tasks.Go("stored bytes", stored.run)
 	e.tasks.Go("rebalance", (&rebalancer{Engine: e, since: map[consensus.Node]time.Time{}, transfers: map[*partition.Partition]leaderTransfer{}}).run)
-	e.tasks.Go("watchdog", watchdog{e}.run)
+	e.tasks.Go("watchdog", (&watchdog{Engine: e}).run)
 	return m.Start(n)
+}
+
+func (e *Engine) restart() {
+	if e.o.Restart != nil {
+		e.o.Restart()
+	}
 }
 
 // Receive handles a frame from another server. It returns an error if the frame is invalid.

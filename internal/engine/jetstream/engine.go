@@ -56,6 +56,8 @@ type Options struct {
 	Limits quota.Limits
 	// Members is set in a cluster.
 	Members *peerrpc.Members
+	// Restart asks the server to close the engine and open a new one. It must not wait. Only used in a cluster.
+	Restart func()
 	// Journal, SegmentBytes, RemoveMsgs and UnappliedMax override the usual sizes.
 	Journal      journal.Options
 	SegmentBytes int
@@ -72,6 +74,9 @@ type (
 	Peer      = peerrpc.Peer
 	Neighbour = partition.Neighbour
 )
+
+// ErrReopening explains why a server has no engine after Options.Restart.
+var ErrReopening = errors.New("the streams of this server are being opened again")
 
 // longLock is a lock that may be held for a long time, while files are being opened.
 type longLock chan struct{}
@@ -169,10 +174,11 @@ func (e *Engine) open() error {
 	case report.Torn:
 		e.log.Info("Discarded an incomplete write at the end of the journal; no acknowledged message was lost, except in streams with persist_mode async")
 	}
-	if e.catalog, err = catalog.Open(e.o.FS, e.o.Dir, j); err != nil || e.o.Members == nil {
-		return err
+	if e.o.Members != nil {
+		return e.joinCluster(report)
 	}
-	return e.joinCluster()
+	e.catalog, err = catalog.Open(e.o.FS, e.o.Dir, j)
+	return err
 }
 
 // Close closes all streams. Everything that was acknowledged is already on disk.
@@ -220,7 +226,7 @@ func (e *Engine) Enable(acc *account.Account, limits *jsapi.AccountLimits) error
 		e.api.Add(t)
 		return nil
 	}
-	t.OpenAll(e.catalog.List(acc.Name))
+	t.OpenAll(slices.DeleteFunc(e.catalog.List(acc.Name), e.awaitsReplica))
 	e.api.Add(t)
 	t.RestartSources("")
 	return nil

@@ -54,6 +54,9 @@ func (rc *reconciler) Limits(account string) *jsapi.AccountLimits {
 
 // Reconcile makes a stream on this server match the metadata.
 func (rc *reconciler) Reconcile(ctx context.Context, g *metagroup.Group, id journal.ID) error {
+	if err := rc.claim(ctx, g, id); err != nil {
+		return err
+	}
 	rc.changing.Lock() // otherwise Enable may open the stream at the same time
 	if rc.member.Group() != g {
 		rc.changing.Unlock()
@@ -70,6 +73,12 @@ func (rc *reconciler) Reconcile(ctx context.Context, g *metagroup.Group, id jour
 // reconcile is Reconcile without the proposal that reports the removed replicas. The caller holds changing.
 func (rc *reconciler) reconcile(g *metagroup.Group, id journal.ID) (removed []consensus.Node, err error) {
 	want, have, self := g.Stream(id), rc.catalog.Get(id), rc.env.Net.Self
+	if rc.isInherited(have) {
+		var done bool
+		if have, done, err = rc.inherit(g, have, want); done || err != nil {
+			return nil, err
+		}
+	}
 	if have != nil && have.IsUnrelatedTo(want, self, g.Upgraded() && !g.IsRemoved(self)) {
 		if err := rc.renumber(have); err != nil {
 			return nil, err

@@ -45,6 +45,7 @@ func (e *Engine) Settle() error {
 		a := e.catalog.Get(found.Group)
 		switch {
 		case e.env.Partition(found.Group) != nil || e.saverOf(found.Group) != nil:
+		case e.awaitsReplica(a), a == nil && e.member != nil && e.hasFiles(found.Group): // see inherit and claim
 		case a == nil || a.Deleted:
 			e.journal.Drop(found.Group)
 		default:
@@ -106,6 +107,14 @@ func (e *Engine) pinned(id journal.ID, _ uint64) {
 		})
 	} else if p := e.env.Partition(id); p != nil {
 		p.Checkpoint(func() { e.moveOutOfJournal(id) })
+	} else if e.catalog.Get(id) == nil && e.hasFiles(id) { // the catalog was lost, and the stream has not come back
+		e.tasks.Go("save", func(context.Context) {
+			e.changing.Lock()
+			defer e.changing.Unlock()
+			if e.catalog.Get(id) == nil {
+				e.moveOutOfJournal(id)
+			}
+		})
 	}
 }
 

@@ -4,10 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"time"
 
+	"dunlin/internal/base/disk"
 	"dunlin/internal/base/task"
 	"dunlin/internal/engine/consensus"
+	"dunlin/internal/engine/journal"
+	"dunlin/internal/engine/partition"
+	"dunlin/internal/proto/jsapi"
 )
 
 const (
@@ -16,12 +21,17 @@ const (
 	// If all disks are slow, another leader would not help.
 	slowMin    = time.Second
 	slowFactor = 3
+	probeEvery = 5 * time.Second
+	probeBytes = 1 << 20
 )
 
 // watchdog checks the disk of a server in a cluster. While it cannot store messages, other servers lead.
-type watchdog struct{ *Engine }
+type watchdog struct {
+	*Engine
+	probeAt time.Time // zero unless only a restart helps
+}
 
-func (w watchdog) run(ctx context.Context) {
+func (w *watchdog) run(ctx context.Context) {
 	for task.Sleep(ctx, watchEvery) {
 		unfit, fastest := map[consensus.Node]bool{}, time.Duration(0)
 		for _, p := range w.env.Net.Peers() {
@@ -36,13 +46,44 @@ func (w watchdog) run(ctx context.Context) {
 			unfit[w.env.Net.Self] = true
 		}
 		w.env.Net.Groups.SetUnfit(unfit)
+		w.recover()
 	}
+}
+
+// recover has the streams opened again when the journal has failed or its directory is gone, as soon as the disk works.
+// It does not if that would lose the messages of streams in memory.
+func (w *watchdog) recover() {
+	failed := w.journal.Refusing()
+	switch {
+	case errors.Is(failed, journal.ErrClosed):
+	case (failed == nil || errors.Is(failed, journal.ErrFull)) && !w.env.Quota.Disk.Gone():
+		w.probeAt = time.Time{}
+	case w.probeAt.IsZero():
+		w.probeAt = time.Now().Add(probeEvery)
+	case time.Now().After(w.probeAt):
+		w.probeAt = time.Now().Add(probeEvery)
+		inMemory := w.env.Select(func(p *partition.Partition) bool {
+			return !p.Replicated() && p.Assignment().Config.Storage == jsapi.MemoryStorage && p.Usage.Bytes.Load() > 0
+		})
+		if len(inMemory) == 0 && w.probe() == nil {
+			w.restart()
+		}
+	}
+}
+
+// probe writes a file to see whether the disk works.
+func (w *watchdog) probe() error {
+	name := filepath.Join(w.o.Dir, "probe")
+	if err := w.o.FS.MakeDir(w.o.Dir); err != nil {
+		return err
+	}
+	return errors.Join(disk.Replace(w.o.FS, name, make([]byte, probeBytes)), disk.Remove(w.o.FS, name))
 }
 
 var errSlowDisk = errors.New("the disk hangs, or is much slower than those of the other servers")
 
 // checkDisk returns the reason why this server should not lead. fastest is the best WriteTime of the others.
-func (w watchdog) checkDisk(fastest time.Duration) error {
+func (w *watchdog) checkDisk(fastest time.Duration) error {
 	if took := w.journal.WriteTime(); took > max(slowMin, slowFactor*fastest) && w.journal.Refusing() == nil {
 		return fmt.Errorf("%w: a write to %s takes more than %s", errSlowDisk, w.o.Dir, took.Truncate(time.Second))
 	}
@@ -50,7 +91,7 @@ func (w watchdog) checkDisk(fastest time.Duration) error {
 }
 
 // report records the result of a check, and logs a change. Other causes than a slow disk have been logged already.
-func (w watchdog) report(why error) {
+func (w *watchdog) report(why error) {
 	was := w.Unfit()
 	w.unfit.Store(&why)
 	switch slow, wasSlow := errors.Is(why, errSlowDisk), errors.Is(was, errSlowDisk); {

@@ -261,6 +261,30 @@ func (j *Journal) JoinEmpty(id ID, from Position, owner Owner, relaxed bool) (*G
 	return g, nil
 }
 
+// Reset forgets all entries of a group, which starts again at index 1. It may have been joined.
+func (j *Journal) Reset(id ID) error {
+	j.Drop(id)
+	done := make(resetOwner, 1)
+	g, err := j.JoinEmpty(id, Position{}, done, false)
+	if err != nil {
+		return err
+	}
+	defer g.Leave()
+	return <-done
+}
+
+// resetOwner receives the result of the entry that empties a group.
+type resetOwner chan error
+
+func (o resetOwner) Committed(Position, []byte) { o.Failed(nil) }
+
+func (o resetOwner) Failed(err error) {
+	select {
+	case o <- err:
+	default:
+	}
+}
+
 func errJoined(id ID) error {
 	return fmt.Errorf("group %x of the journal is joined already", uint64(id))
 }

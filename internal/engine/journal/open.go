@@ -63,6 +63,7 @@ type Report struct {
 	// Torn: the last batch was incomplete when the server stopped, and was discarded. It contained nothing that had to
 	// survive.
 	Torn bool
+	New  bool // the folder had no journal
 	// Warnings are signs of a failing disk that have not caused any loss yet.
 	Warnings []string
 }
@@ -126,6 +127,7 @@ func (j *Journal) recover(report *Report) error {
 	}
 	defer func() { report.Damage = append(report.Damage, early...) }()
 	used := &j.table.files
+	report.New = len(*used) == 0
 	slices.SortFunc(*used, func(a, b *file) int { return cmp.Compare(a.number, b.number) })
 	for i, f := range *used {
 		if i > 0 && f.number == (*used)[i-1].number {

@@ -57,6 +57,8 @@ type invitation struct {
 	Leaderless bool `json:"leaderless,omitempty"`
 	// Removed means that the server was removed for good, and must not join any group.
 	Removed bool `json:"removed,omitempty"`
+	// Replaced allows a server that was removed to come back with a new number: see Group.wasReplaced.
+	Replaced bool `json:"replaced,omitempty"`
 	// Lost are streams that have continued without the server, which was removed.
 	Lost []journal.ID `json:"lost,omitempty"`
 }
@@ -223,10 +225,14 @@ func (m *Member) receiveInvitation(body []byte) error {
 		return fmt.Errorf("an invitation of another server is not valid: %w", cmp.Or(err, errors.New("it names no group or no voters")))
 	}
 	m.Host.Abandon(in.Lost)
-	if in.Removed {
+	if in.Removed && in.Replaced {
+		m.Renew(errors.New("another store_dir has taken the place of this one in the meantime"))
+	} else if in.Removed {
 		if !m.removed.Swap(true) {
 			m.Log.Error("This server was removed from the cluster. To let it keep streams again, start it with an empty store_dir")
 		}
+	}
+	if in.Removed {
 		return nil
 	}
 	if g := m.Group(); g != nil {

@@ -21,10 +21,11 @@ import (
 
 // Group is this server's part in the meta group, which replicates the metadata. Each member of the group is a server.
 type Group struct {
-	Placer Placer
-	Losses Losses
-	merger merger
-	voters voters
+	Placer     Placer
+	Losses     Losses
+	merger     merger
+	voters     voters
+	successors successors
 
 	member        *Member
 	net           *peerrpc.Network
@@ -53,6 +54,7 @@ type Group struct {
 	waiting      map[uint64]chan error
 	appended     []appended          // the leader has appended these streams to the log, but may not have applied them
 	dirty        map[journal.ID]bool // streams that reconcile has to check
+	recheck      bool                // reconcile has to check what this server may have inherited
 
 	failed    error
 	mergeSeen time.Time // the last sign of a merge; see IsMerging
@@ -66,7 +68,7 @@ func openGroup(m *Member, id *identity) (*Group, error) {
 		member: m, net: m.net, tasks: m.Tasks.Child("meta"), ID: id.Meta, initialVoters: id.InitialVoters, formerGroups: id.Left, members: consensus.Members{Voters: id.InitialVoters}, state: meta.NewState(),
 		waiting: map[uint64]chan error{}, dirty: map[journal.ID]bool{}, wake: make(chan struct{}, 1),
 	}
-	g.Placer.g, g.merger.g = g, g
+	g.Placer.g, g.merger.g, g.successors.g = g, g, g
 	g.Losses = Losses{g: g, warned: map[consensus.Node]time.Time{}}
 	g.voters = voters{g: g, lastSeen: map[consensus.Node]time.Time{}}
 	if err := g.load(); err != nil {
@@ -151,6 +153,10 @@ func (g *Group) Committed(at journal.Position, body []byte) {
 		w <- err
 		delete(g.waiting, cmd.RequestID)
 	}
+	if cmd.Remove != 0 || cmd.Server != nil && cmd.Server.Name == g.net.Name {
+		g.recheck = true
+		g.wakeReconciler()
+	}
 	for _, id := range touched {
 		g.dirty[id] = true
 		g.wakeReconciler()
@@ -209,9 +215,14 @@ func (g *Group) reconcile(ctx context.Context) {
 			g.mu.Unlock()
 			continue
 		}
-		dirty := g.dirty
-		g.dirty = map[journal.ID]bool{}
+		dirty, recheck := g.dirty, g.recheck
+		g.dirty, g.recheck = map[journal.ID]bool{}, false
 		g.mu.Unlock()
+		if recheck {
+			for _, a := range g.inherited() {
+				dirty[a.ID] = true
+			}
+		}
 		for id := range dirty {
 			if err := g.member.Host.Reconcile(ctx, g, id); err != nil && ctx.Err() == nil && !errors.Is(err, journal.ErrClosed) {
 				if !errors.Is(err, meta.ErrMerging) && !errors.Is(err, ErrNoQuorum) { // otherwise, only the other servers do not know yet
@@ -246,7 +257,7 @@ func (g *Group) maintain(ctx context.Context) {
 			switch {
 			case g.IsRemoved(p.Node):
 				if g.IsLeader() {
-					g.net.SendJSON(p.Node, peerrpc.FrameInvite, &invitation{From: g.net.Self, Group: g.ID, InitialVoters: g.initialVoters, Removed: true, Lost: g.Losses.rescuedFrom(p.Node)})
+					g.net.SendJSON(p.Node, peerrpc.FrameInvite, &invitation{From: g.net.Self, Group: g.ID, InitialVoters: g.initialVoters, Removed: true, Replaced: g.wasReplaced(p), Lost: g.Losses.rescuedFrom(p.Node)})
 				}
 			case p.Meta == 0 && (g.IsLeader() || slices.Contains(g.initialVoters, p.Node)):
 				g.net.SendJSON(p.Node, peerrpc.FrameInvite, &invitation{From: g.net.Self, Group: g.ID, InitialVoters: g.initialVoters})
@@ -256,8 +267,11 @@ func (g *Group) maintain(ctx context.Context) {
 		}
 		if g.IsLeader() {
 			g.voters.registerServers(ctx)
+			g.successors.reconcile(ctx)
 			g.voters.raiseVersion(ctx)
 			g.voters.reconcile()
+		} else {
+			g.successors.seen = nil
 		}
 		if !saved && g.Upgraded() {
 			saved = g.Save() == nil // after a restart, streams need not wait until this server has read the log again

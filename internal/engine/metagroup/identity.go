@@ -28,9 +28,12 @@ type identity struct {
 	Left []journal.ID `json:"left,omitempty"`
 	// Promised is only used by a server that belongs to no group yet.
 	Promised promise `json:"promised,omitzero"`
+	// JournalDamage identifies the damage for which the server has already taken a new number.
+	JournalDamage string `json:"journal_damage,omitempty"`
+	fixed         bool   // given by the options, and not read from the disk
 }
 
-func (m *Member) identityPath() string { return filepath.Join(m.Dir, identityFile) }
+func (o *Options) identityPath() string { return filepath.Join(o.Dir, identityFile) }
 
 // loadIdentity reads the identity of this server, or creates one with the given number; 0 means a random one.
 func (m *Member) loadIdentity(node consensus.Node) (*identity, error) {
@@ -45,8 +48,16 @@ func (m *Member) loadIdentity(node consensus.Node) (*identity, error) {
 	return id, m.saveIdentity(id)
 }
 
+func (o *Options) saveIdentity(id *identity) error {
+	return disk.WriteSealed(o.FS, o.identityPath(), identityMagic, id)
+}
+
+// saveIdentity refuses to bring back a number that the server has given up.
 func (m *Member) saveIdentity(id *identity) error {
-	return disk.WriteSealed(m.FS, m.identityPath(), identityMagic, id)
+	if m.renewing.Load() {
+		return journal.ErrClosed
+	}
+	return m.Options.saveIdentity(id)
 }
 
 // CheckAlone refuses a directory whose streams are shared with other servers: on its own, this server would miss their

@@ -46,16 +46,20 @@ type Options struct {
 	Catalog *catalog.Catalog
 	Quota   *quota.Server
 	Host    Host
+	// Restart has the server close its streams and open them again. It does not wait.
+	Restart func()
 }
 
 // Member is a server in the meta group. It finds the group, and moves to another one when groups merge or after a
 // rescue.
 type Member struct {
 	Options
-	net     *peerrpc.Network
-	stored  *identity             // as it was read at the start
-	current atomic.Pointer[Group] // nil until this server belongs to a group
-	removed atomic.Bool           // the meta leader has reported that this server was removed
+	net       *peerrpc.Network
+	stored    *identity             // as it was read at the start
+	givenNode consensus.Node        // in tests
+	current   atomic.Pointer[Group] // nil until this server belongs to a group
+	removed   atomic.Bool           // the meta leader has reported that this server was removed
+	renewing  atomic.Bool           // see Renew
 
 	joining  sync.Mutex // held while this server is joining a group
 	promised promise    // guarded by joining
@@ -68,8 +72,8 @@ type Member struct {
 
 // Open reads the identity of this server, or creates one.
 func Open(o Options, members *peerrpc.Members) (m *Member, err error) {
-	m = &Member{Options: o, warned: map[consensus.Node]bool{}}
-	id := &identity{Node: members.Node, Meta: fixedGroup, InitialVoters: members.InitialVoters}
+	m = &Member{Options: o, givenNode: members.Node, warned: map[consensus.Node]bool{}}
+	id := &identity{Node: members.Node, Meta: fixedGroup, InitialVoters: members.InitialVoters, fixed: true}
 	if members.InitialVoters == nil {
 		if id, err = m.loadIdentity(members.Node); err != nil {
 			return nil, err

@@ -173,7 +173,7 @@ func (pl *Placer) candidates(kind jsapi.Storage) (list []placement.Server) {
 		list = append(list, placement.Server{Number: uint64(node), Cluster: cluster, Tags: tags, Up: up[node], Free: free, Streams: l.Streams, Replicated: l.Replicated})
 	}
 	for _, p := range pl.g.member.liveServers() {
-		if up[p.Node] = p.Meta == pl.g.ID; up[p.Node] {
+		if up[p.Node] = p.Meta == pl.g.ID && !pl.g.IsRemoved(p.Node); up[p.Node] {
 			capacity, free := pl.capacityOf(p, kind)
 			largest = max(largest, capacity)
 			if capacity > 0 {
@@ -242,9 +242,11 @@ func (pl *Placer) restoreReplicaCounts() {
 		if !rescued && (lost == nil || 2*len(lost) >= len(old.Replicas)) { // without a majority, see Losses.WithoutLost
 			continue
 		}
-		_, _ = pl.g.Revise(old, func(old *meta.Assignment) (*meta.Assignment, *jsapi.Error) {
-			return pl.Relocate(old, old.Config, pl.removedServers(old)...)
-		}) // it is tried again soon
+		if _, err := pl.g.Revise(old, pl.passToSuccessors); errors.Is(err, meta.ErrServerFull) {
+			_, _ = pl.g.Revise(old, func(old *meta.Assignment) (*meta.Assignment, *jsapi.Error) {
+				return pl.Relocate(old, old.Config, pl.removedServers(old)...)
+			}) // it is tried again soon
+		}
 	}
 }
 

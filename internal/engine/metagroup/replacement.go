@@ -49,10 +49,16 @@ func (ls *Losses) MissingReplicas(unopened func(*meta.Assignment) bool) string {
 		} else if !votes(old.Node) {
 			continue
 		}
+		if self := g.Server(g.net.Self); !old.Twin && (self == nil || !self.Twin) && ls.dependOn(old.Node) == "" {
+			return fmt.Sprintf("this server is taking the place of the earlier server %q, and still lacks %s. Stop no other server", old.Name, what)
+		}
 		return fmt.Sprintf("this server has a different store_dir from the earlier server %q, and lacks %s. Stop no other server. "+
 			"Restore the old store_dir, or if it is lost, run: nats server cluster peer-remove %s", old.Name, what, peerrpc.PeerID(old.Node))
 	}
 	replaced := ls.removedNamesakes()
+	if replaced != nil && !members.Has(g.net.Self) {
+		return "this server is not a member of the meta group yet"
+	}
 	if names := streamNames(streams, func(s *meta.Assignment) bool { return ls.awaitsReplacement(s, replaced) }); names != "" {
 		return fmt.Sprintf("a removed server's replicas of %s have not been replaced yet. Stop no other server. "+
 			"If this persists, check their placement and leader with nats stream info", names)

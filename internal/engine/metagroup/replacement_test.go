@@ -1,7 +1,6 @@
 package metagroup_test
 
 import (
-	"fmt"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -13,8 +12,7 @@ import (
 	"dunlin/internal/testkit/streamtest"
 )
 
-// TestDisksAreReplacedInTurn: an operator replaces every disk, does what the health check says, and goes on as soon as
-// it passes.
+// TestDisksAreReplacedInTurn: an operator replaces every disk, and goes on as soon as the health check passes.
 func TestDisksAreReplacedInTurn(t *testing.T) {
 	for name, replicas := range map[string]int{"no stream": 0, "three replicas": 3} {
 		t.Run(name, func(t *testing.T) {
@@ -32,16 +30,11 @@ func TestDisksAreReplacedInTurn(t *testing.T) {
 				for old := consensus.Node(1); old <= 3; old++ {
 					f.Kill(old)
 					f.Start(old+10, disk.NewMem())
-					healthy, reason := awaitHealthy(f, old+10, 4*time.Second)
-					_, peer, found := strings.Cut(reason, "nats server cluster peer-remove ")
-					if healthy || !found || replicas > 0 && !strings.Contains(reason, "'A > S'") {
-						t.Fatalf("server %d with an empty disk is healthy: %t; %s", old, healthy, reason)
+					if healthy, reason := awaitHealthy(f, old+10, 2*time.Second); healthy || replicas > 0 && !strings.Contains(reason, "'A > S'") {
+						t.Fatalf("server %d with an empty disk is healthy at once: %t; %s", old, healthy, reason)
 					}
-					if answer := f.MetaLeader().SystemRequest("SERVER.REMOVE", fmt.Sprintf(`{"peer_id":%q}`, peer)); !strings.Contains(answer, `"success":true`) {
-						t.Fatal(answer)
-					}
-					if healthy, reason = awaitHealthy(f, old+10, 10*time.Second); !healthy {
-						t.Fatalf("server %d after the old one was removed: %s", old, reason)
+					if healthy, reason := awaitHealthy(f, old+10, 10*time.Second); !healthy {
+						t.Fatalf("server %d with an empty disk: %s", old, reason)
 					}
 				}
 				f.Until("$JS.API.STREAM.CREATE.T", `{"name":"T","num_replicas":3}`, `"did_create":true`)
@@ -71,29 +64,6 @@ func TestHealthBeforeTheMetadataArrives(t *testing.T) {
 		f.Start(13, disk.NewMem())
 		if healthy, reason := awaitHealthy(f, 13, 5*time.Second); healthy || !strings.Contains(reason, "not current with the meta leader") {
 			t.Errorf("healthy: %t; %s", healthy, reason)
-		}
-	})
-}
-
-// TestHealthAfterTheOnlyReplicaIsLost: once the operator has accepted the loss, the new server is healthy.
-func TestHealthAfterTheOnlyReplicaIsLost(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		f := &streamtest.Cluster{T: t, Discover: true}
-		defer f.KillAll()
-		for self := range consensus.Node(3) {
-			f.Start(self+1, disk.NewMem())
-		}
-		f.Until("$JS.API.STREAM.CREATE.S", `{"name":"S","subjects":["s"]}`, `"did_create":true`)
-		_, old := f.Expect("s", "message", `"seq":1`)
-		time.Sleep(time.Second)
-		f.Kill(old)
-		f.Start(old+10, disk.NewMem())
-		if healthy, reason := awaitHealthy(f, old+10, 4*time.Second); healthy || !strings.Contains(reason, "'A > S'") {
-			t.Fatalf("healthy: %t; %s", healthy, reason)
-		}
-		f.MetaLeader().SystemRequest("SERVER.REMOVE", fmt.Sprintf(`{"peer":"S%d"}`, old))
-		if healthy, reason := awaitHealthy(f, old+10, 10*time.Second); !healthy {
-			t.Error(reason)
 		}
 	})
 }

@@ -82,6 +82,7 @@ func (g *Group) Save() error {
 		g.mu.Unlock()
 		return fmt.Errorf("the list of servers and streams: %w", err)
 	}
+	g.log.NoteCheckpoint(saved.At.Index)
 	g.log.Release(saved.At.Index)
 	return nil
 }
@@ -140,7 +141,7 @@ func (g *Group) restore(saved *savedState, st meta.State) {
 	for id := range st.Streams {
 		g.dirty[id] = true
 	}
-	g.state = st
+	g.state, g.recheck = st, true
 	g.version.Store(int64(st.Version))
 	g.wakeReconciler()
 	g.net.Changed.Notify()

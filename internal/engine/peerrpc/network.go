@@ -52,6 +52,8 @@ type Options struct {
 	Log     *slog.Logger
 	// NameOf returns the name that the metadata has for a server, or "".
 	NameOf func(consensus.Node) string
+	// Forgotten is called when another server proves that this one has lost what it had confirmed.
+	Forgotten func(error)
 
 	UnappliedMax int64 // see consensus.Options
 }
@@ -60,7 +62,7 @@ type Options struct {
 func New(o Options) *Network {
 	n := &Network{Options: o, frames: map[byte]func([]byte) error{}, snapshots: map[byte]SnapshotHandler{}}
 	n.calls = rpcState{handlers: map[string]callHandler{}, open: map[uint64]chan response{}}
-	n.Groups = consensus.New(consensus.Options{Self: o.Self, Journal: o.Journal, Votes: o.Votes, Tasks: o.Tasks, Log: o.Log, Send: o.Send, UnappliedMax: o.UnappliedMax})
+	n.Groups = consensus.New(consensus.Options{Self: o.Self, Journal: o.Journal, Votes: o.Votes, Tasks: o.Tasks, Log: o.Log, Send: o.Send, Forgotten: o.Forgotten, UnappliedMax: o.UnappliedMax})
 	n.transfers = transfer.New(transfer.Options{
 		Self: uint64(o.Self), Kind: frameSnapshot, Tasks: o.Tasks, Accept: n.acceptSnapshot,
 		Send: func(to uint64, frame []byte) bool { return o.Send(consensus.Node(to), frame) },

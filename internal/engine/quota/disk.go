@@ -153,3 +153,6 @@ func (d *Disk) WasFull() bool { return d.full.Load() }
 
 // Accepts reports whether streams may write messages to files.
 func (d *Disk) Accepts() bool { return !d.isFull() && !d.dirGone() }
+
+// Gone reports whether the directory was missing at the last check.
+func (d *Disk) Gone() bool { return d.gone.Load() != nil }

@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/hex"
+	"errors"
 	"iter"
 	"maps"
 	"slices"
@@ -99,6 +100,9 @@ func (s *Source) StreamHealth(account, stream, consumer string) *sysapi.HealthFa
 }
 
 func (s *Source) ClusterHealth(metaOnly bool) *sysapi.HealthFault {
+	if err := s.StreamsOff(); errors.Is(err, jetstream.ErrReopening) {
+		return &sysapi.HealthFault{Type: sysapi.HealthJetStream, Error: err.Error()}
+	}
 	if e := s.srv.Streams(); e != nil {
 		return e.ClusterHealth(metaOnly)
 	}

@@ -131,6 +131,17 @@ func (c *Cluster) Kill(self consensus.Node) *disk.Mem {
 	return fs
 }
 
+// Restart kills a server and starts it again. It returns the number that the server then has.
+func (c *Cluster) Restart(self consensus.Node) consensus.Node {
+	fs := c.Kill(self)
+	var id struct{ Node consensus.Node }
+	if err := disk.ReadSealed(fs, "js/identity", "dunlin identity 1\n", &id); err != nil {
+		c.T.Fatal(err)
+	}
+	c.Start(id.Node, fs)
+	return id.Node
+}
+
 // KillAll cuts the power of all servers.
 func (c *Cluster) KillAll() {
 	for self := range c.All() {

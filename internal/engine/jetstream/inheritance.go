@@ -1,0 +1,109 @@
+package jetstream
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"dunlin/internal/base/disk"
+	"dunlin/internal/core/meta"
+	"dunlin/internal/engine/catalog"
+	"dunlin/internal/engine/journal"
+	"dunlin/internal/engine/metagroup"
+	"dunlin/internal/proto/jsapi"
+)
+
+// A server that has taken a new number still has the files of the streams that it had under its earlier one. Once that
+// earlier server has been removed, it claims the streams that had no other replica, and uses the files of the others as
+// the beginning of their new replicas.
+
+// isInherited reports whether an assignment of the catalog was written under another number of this server.
+func (e *Engine) isInherited(a *meta.Assignment) bool {
+	return a != nil && e.env.Net != nil && !a.Deleted && a.Replicas != nil && a.ReplicaOn(e.env.Net.Self) == nil
+}
+
+// awaitsReplica reports whether a stream of the catalog cannot be opened until this server has a replica of it again.
+func (e *Engine) awaitsReplica(a *meta.Assignment) bool {
+	return e.isInherited(a) && a.InitialVoters != nil
+}
+
+// hasFiles reports whether a stream has a directory here, even if the catalog does not list it.
+func (e *Engine) hasFiles(id journal.ID) bool {
+	_, err := e.o.FS.List(catalog.MessagesDir(e.o.Dir, id))
+	return err == nil
+}
+
+// claim makes this server the place of a stream whose only replica its predecessor had, if it still has the files. That
+// replica keeps its number: nobody else relies on its votes.
+func (rc *reconciler) claim(ctx context.Context, g *metagroup.Group, id journal.ID) error {
+	want := g.Stream(id)
+	if want == nil || want.Deleted || want.Move != nil || len(want.Replicas) != 1 || !g.IsRemoved(want.Replicas[0].Server) {
+		return nil
+	}
+	only, _ := g.Losses.Predecessor(want)
+	if only == nil {
+		return nil
+	}
+	have := rc.catalog.Get(id)
+	switch {
+	case have != nil && (have.Deleted || !have.SameOrigin(want) || !slices.ContainsFunc(have.Replicas, func(c meta.ReplicaRef) bool { return c.Number == only.Number })):
+		return nil
+	case have == nil && !rc.hasFiles(id) && (want.InitialVoters != nil || want.Config.Storage == jsapi.FileStorage):
+		rc.log.Error(fmt.Sprintf("Stream %q of account %q is offline: its only replica was in the earlier store_dir of this server. Restore that, or delete the stream",
+			want.Config.Name, want.Account))
+		return nil
+	}
+	if cmp.Or(have, want).InitialVoters != nil {
+		if err := rc.env.Net.Groups.Reinstate(ctx, id, only.Number); err != nil {
+			return err
+		}
+	}
+	next := want.MovedTo(only.Server, rc.env.Net.Self)
+	next.Revision++
+	return g.PutStream(next)
+}
+
+// inherit decides about an inherited stream. It returns what reconcile should assume that the catalog has, or done if
+// there is nothing more to do for now. The caller holds changing.
+func (rc *reconciler) inherit(g *metagroup.Group, have, want *meta.Assignment) (next *meta.Assignment, done bool, err error) {
+	former, decided := g.Losses.Predecessor(have)
+	switch {
+	case former == nil:
+		return have, !decided, nil // the directory was copied from another server
+	case want == nil || !have.SameOrigin(want):
+		return nil, false, rc.retire(have)
+	case want.Deleted:
+		return nil, false, rc.removeLocal(have)
+	}
+	had := want.Replicas
+	if want.Move != nil {
+		had = want.Move.From
+	}
+	switch mine := want.ReplicaOn(rc.env.Net.Self); {
+	case mine != nil && mine.Number == former.Number: // see claim
+		return have.MovedTo(former.Server, mine.Server), false, nil
+	case len(had) == 1 && had[0].Number == former.Number: // these files are all there is
+		return nil, true, nil
+	case mine != nil && have.InitialVoters != nil:
+		return nil, false, nil
+	case mine == nil && want.ReplicaOn(former.Server) != nil: // nothing has replaced it yet
+		return nil, true, nil
+	case have.InitialVoters == nil: // this disk is older than a move of the stream
+		return nil, false, rc.retire(have)
+	}
+	return nil, false, rc.removeLocal(have)
+}
+
+// retire keeps the files of a stream that has continued without them, or was deleted, while their server was away.
+func (rc *reconciler) retire(have *meta.Assignment) error {
+	rc.closeStream(have.ID)
+	aside, err := disk.SetAside(rc.o.FS, catalog.MessagesDir(rc.o.Dir, have.ID), ".replaced")
+	if err != nil {
+		return err
+	}
+	if aside != "" {
+		rc.log.Error(fmt.Sprintf("Stream %q of account %q was deleted, or has continued without this server. Its files are kept in %s", have.Config.Name, have.Account, aside))
+	}
+	return rc.discard(have)
+}
