@@ -132,7 +132,7 @@ func (s *Server) meshOptions(opts *Options) mesh.Options {
 	out := mesh.Options{
 		PoolSize: max(o.PoolSize, 0), Accounts: append([]string(nil), o.Accounts...),
 		ConnectRetries: o.ConnectRetries, ConnectBackoff: o.ConnectBackoff, NoAdvertise: o.NoAdvertise,
-		ConnectErrorReports: opts.ConnectErrorReports, ReconnectErrorReports: opts.ReconnectErrorReports,
+		ConnectErrorReports: opts.ConnectErrorReports, ReconnectErrorReports: opts.ReconnectErrorReports, CoreOnly: !opts.JetStream,
 	}
 	if sys := s.status.SystemAccount(); sys != "" && out.PoolSize > 0 {
 		out.Accounts = append(out.Accounts, sys)

@@ -1,6 +1,7 @@
 package server_test
 
 import (
+	"net/url"
 	"testing"
 
 	"github.com/nats-io/nats.go"
@@ -44,4 +45,20 @@ func TestClusterSubscribesToAConsumerLater(t *testing.T) {
 			return !testkit.Must[*jetstream.ConsumerInfo](t)(consumer.Info(ctx)).PushBound
 		})
 	}
+}
+
+// TestMostServersWithoutStreams: servers without JetStream do not count towards the majority that starts the streams.
+func TestMostServersWithoutStreams(t *testing.T) {
+	t.Parallel()
+	n := form(t, 3, func(int, *server.Options) {})
+	o := &server.Options{ServerName: "streams", JetStream: true, StoreDir: t.TempDir()}
+	o.Cluster = server.Cluster{Name: n[0].ClusterName(), Host: "127.0.0.1", Port: -1}
+	for _, s := range n {
+		o.Cluster.Routes = append(o.Cluster.Routes, &url.URL{Scheme: "nats", Host: s.ClusterAddr().String()})
+	}
+	js := testkit.JetStream(t, testkit.Start(t, o))
+	testkit.Eventually(t, "the only server with streams leads", func() bool {
+		_, err := js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "S"})
+		return err == nil
+	})
 }

@@ -153,7 +153,7 @@ func (m *Mesh) update(c *conn, info *Info) {
 	}
 	b := bounded(*info)
 	s.urls, s.ws, s.mqtt, s.leafURLs = b.ConnectURLs, b.WSConnectURLs, b.MQTTURLs, b.LeafURLs
-	s.leaving = s.leaving || info.LameDuck
+	s.leaving, s.coreOnly = s.leaving || info.LameDuck, info.CoreOnly
 	if s.shares != info.Replicates {
 		s.shares = info.Replicates
 		defer m.share(s) // may close c

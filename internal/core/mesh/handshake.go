@@ -109,7 +109,7 @@ func (m *Mesh) ownInfo(c *conn) *Info {
 	info := &Info{
 		ID: m.self.ID, Name: m.self.Name, Dunlin: m.self.Version,
 		Cluster: m.cluster, Dynamic: m.dynamic(), IP: m.opts.AdvertisedURL,
-		PoolSize: max(m.opts.PoolSize, 0), LameDuck: m.lameDuck, Replicates: m.opts.Replicates,
+		PoolSize: max(m.opts.PoolSize, 0), LameDuck: m.lameDuck, Replicates: m.opts.Replicates, CoreOnly: m.opts.CoreOnly,
 	}
 	c.replicates, c.changes = info.Replicates, m.changes
 	info.LeafURLs = m.opts.LeafURLs

@@ -86,12 +86,12 @@ func (m *Mesh) ClientURLsByServer() map[string][]string {
 	return urls
 }
 
-// Named is how many servers the configured routes lead to, including this one. A connected nats-server does not count:
-// it shares no streams.
+// Named is how many servers the configured routes lead to, including this one. Connected servers that share no
+// streams do not count: nats-server, and servers without JetStream.
 func (m *Mesh) Named() int {
 	count := 1
 	for _, t := range m.targets {
-		if s := m.byID[t.peer]; s != nil && s.peer.Dunlin == "" {
+		if s := m.byID[t.peer]; s != nil && (s.peer.Dunlin == "" || s.coreOnly) {
 			continue
 		}
 		if t.explicit && !t.self && !slices.Contains(m.opts.Addresses, t.addr) {

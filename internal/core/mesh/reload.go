@@ -43,7 +43,7 @@ func (m *Mesh) Reload(now time.Time, opts Options) ([]Effect, error) {
 	} else {
 		m.reloadAccounts(&old)
 	}
-	if m.opts.Replicates != old.Replicates {
+	if m.opts.Replicates != old.Replicates || m.opts.CoreOnly != old.CoreOnly {
 		m.reloadSharing()
 	}
 	if m.opts.NoAdvertise != old.NoAdvertise || m.opts.AdvertisedURL != old.AdvertisedURL ||

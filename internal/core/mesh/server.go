@@ -29,6 +29,7 @@ type server struct {
 	leafURLs  []string // of that for leaf nodes
 	leaving   bool     // lame duck
 	shares    bool     // it replicates streams
+	coreOnly  bool     // it is configured without streams
 	removed   bool     // taken out of a configuration: not dialed again
 	gossip    int      // mode to announce on connections to it
 	toldBy    string   // the server that announced it, and therefore knows it
@@ -146,7 +147,7 @@ func (m *Mesh) join(c *conn) *server {
 			Pool: m.pool(&c.info),
 		},
 		said: dialAddr(c.info.IP), leading: c.dialed,
-		urls: c.info.ConnectURLs, ws: c.info.WSConnectURLs, mqtt: c.info.MQTTURLs, leafURLs: c.info.LeafURLs, leaving: c.info.LameDuck, shares: c.info.Replicates,
+		urls: c.info.ConnectURLs, ws: c.info.WSConnectURLs, mqtt: c.info.MQTTURLs, leafURLs: c.info.LeafURLs, leaving: c.info.LameDuck, shares: c.info.Replicates, coreOnly: c.info.CoreOnly,
 	}
 	s.addr = s.said
 	if c.dialed {

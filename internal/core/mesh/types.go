@@ -46,7 +46,9 @@ type Options struct {
 	// Accounts that have their own connection while there is a pool. The system account is one of them.
 	Accounts []string
 	// Replicates: this server shares streams with others that do, over connections of their own.
-	Replicates     bool
+	Replicates bool
+	// CoreOnly: this server is configured without streams. Unlike !Replicates, that does not end with its start.
+	CoreOnly       bool
 	ConnectRetries int // of learnt addresses
 	ConnectBackoff bool
 	// After the first failure, only one in this many attempts is logged as an error; < 1: none. Reconnect is
@@ -100,6 +102,7 @@ type Info struct {
 	GossipMode    int
 	LameDuck      bool
 	Replicates    bool
+	CoreOnly      bool
 	Gateway       string
 	Client        bool // sent by a port for clients or leaf nodes
 }

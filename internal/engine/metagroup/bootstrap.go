@@ -28,6 +28,8 @@ const (
 	// The time that the others have to agree doubles with each attempt, because it takes them a round trip and two syncs.
 	bootstrapWaitMin = 3 * time.Second
 	bootstrapWaitMax = 24 * time.Second
+	explainAfter     = 10 * time.Second
+	explainEvery     = time.Minute
 )
 
 // bootstrapMsg is a message between servers before there is a group.
@@ -67,12 +69,16 @@ type invitation struct {
 // its cluster. The server with the smallest number starts it, once a majority of the configured servers are up.
 func (m *Member) bootstrap(ctx context.Context) {
 	polls := 0 // how often this server has waited for others, although there were enough
-	timeout := bootstrapWaitMin
+	timeout, explainAt := bootstrapWaitMin, time.Now().Add(explainAfter)
 	for task.Sleep(ctx, pollEvery) && m.Group() == nil {
 		expect, all, cluster := m.net.Expect(), m.liveServers(), m.net.ClusterName()
 		local := slices.DeleteFunc(slices.Clone(all), func(p peerrpc.Peer) bool { return p.Cluster != cluster })
 		if to := m.promisedTo(); to != 0 && !slices.ContainsFunc(local, func(p peerrpc.Peer) bool { return p.Node == to }) {
 			m.warnOnce(to, fmt.Sprintf("Streams wait for server %x, which was about to begin to keep them with this one and is gone. If it never comes back, stop this server and remove %s", uint64(to), m.identityPath()))
+		}
+		if time.Now().After(explainAt) {
+			explainAt = time.Now().Add(explainEvery)
+			m.Log.Warn("Streams are not available yet: " + waitReason(all, local, expect))
 		}
 		switch {
 		case slices.ContainsFunc(all, func(p peerrpc.Peer) bool { return p.Meta != 0 }): // the group's leader will invite this server
@@ -87,6 +93,18 @@ func (m *Member) bootstrap(ctx context.Context) {
 			timeout = min(2*timeout, bootstrapWaitMax)
 		}
 	}
+}
+
+// waitReason says what a server without a meta group is waiting for.
+func waitReason(all, local []peerrpc.Peer, expect int) string {
+	if at := slices.IndexFunc(all, func(p peerrpc.Peer) bool { return p.Meta != 0 }); at >= 0 {
+		return fmt.Sprintf("server %s belongs to a cluster with streams that has no meta leader. Start its other servers, "+
+			"or if most of their disks are lost, run: nats server cluster rescue", all[at].Name)
+	}
+	if len(local) <= expect/2 {
+		return fmt.Sprintf("%d of the %d configured servers with JetStream are connected, and %d are needed. Start the others, or check the routes", len(local), expect, expect/2+1)
+	}
+	return "the servers have not agreed to start yet"
 }
 
 // expectsInvitation reports whether another cluster will probably invite this server: one that it is not connected to

@@ -9,6 +9,7 @@ import (
 
 	"dunlin/internal/base/disk"
 	"dunlin/internal/engine/consensus"
+	"dunlin/internal/testkit"
 	"dunlin/internal/testkit/streamtest"
 )
 
@@ -40,6 +41,20 @@ func TestSlowServersBootstrap(t *testing.T) {
 			if w.Engine.Self().Meta == 0 {
 				t.Errorf("server %d belongs to no group", self)
 			}
+		}
+	})
+}
+
+// TestWaitingServerSaysWhy: it does so while too few servers are up.
+func TestWaitingServerSaysWhy(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var log testkit.Log
+		f := &streamtest.Cluster{T: t, Discover: true, Options: streamtest.LogTo(&log)}
+		defer f.KillAll()
+		f.Start(1, disk.NewMem())
+		time.Sleep(30 * time.Second)
+		if log.Count("1 of the 3 configured servers") != 1 {
+			t.Errorf("the log has %q", log.Lines())
 		}
 	})
 }

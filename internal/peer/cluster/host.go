@@ -150,7 +150,7 @@ func meshInfo(info *routewire.Info) mesh.Info {
 		Cluster: info.Cluster, Dynamic: info.ClusterDynamic, IP: info.IP, ConnectURLs: info.ConnectURLs, WSConnectURLs: info.WSConnectURLs, MQTTURLs: info.MQTTURLs, LeafURLs: info.LeafNodeURLs,
 		PoolSize: info.PoolSize, PoolIdx: info.PoolIdx, Account: info.Account, AccAddReqID: info.AccAddReqID,
 		GossipMode: int(info.GossipMode), LameDuck: info.LameDuckMode, Gateway: info.Gateway,
-		Client: info.ClientID != 0, Replicates: info.Replicates,
+		Client: info.ClientID != 0, Replicates: info.Replicates, CoreOnly: info.CoreOnly,
 	}
 }
 

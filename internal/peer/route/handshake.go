@@ -129,7 +129,7 @@ func fill(info *routewire.Info, own *mesh.Info) {
 	info.MQTTURLs = own.MQTTURLs
 	info.PoolSize, info.PoolIdx, info.Account = own.PoolSize, own.PoolIdx, own.Account
 	info.AccAddReqID, info.GossipMode, info.LameDuckMode = own.AccAddReqID, byte(own.GossipMode), own.LameDuck
-	info.Dunlin, info.Replicates = own.Dunlin, own.Replicates
+	info.Dunlin, info.Replicates, info.CoreOnly = own.Dunlin, own.Replicates, own.CoreOnly
 }
 
 // modeSaid is the compression mode in INFO: first the configured one, after the negotiation its result.

@@ -55,6 +55,8 @@ type Info struct {
 	DunlinTraces bool `json:"dunlin_traces,omitempty"`
 	// Replicates: it shares streams with other Dunlin servers that set this.
 	Replicates bool `json:"dunlin_replicates,omitempty"`
+	// CoreOnly: it is configured without streams.
+	CoreOnly bool `json:"dunlin_core_only,omitempty"`
 }
 
 // Subjects are the allowed and denied subjects of permissions. If none is allowed explicitly, all are.
