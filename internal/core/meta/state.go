@@ -66,6 +66,9 @@ type Server struct {
 	// Twin means that it has run at the same time as another server with its name, so neither replaces the other. No
 	// command depends on it.
 	Twin bool `json:"twin,omitempty"`
+	// Evacuated has the ID that the server had in INFO when its streams were moved away. It gets no new replicas until
+	// it is restarted, and so has another ID. No command depends on it.
+	Evacuated *string `json:"evacuated,omitempty"`
 }
 
 // Version is the latest version of the commands. A new version takes effect by a command, once all servers support it:

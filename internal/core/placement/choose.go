@@ -14,6 +14,7 @@ type Server struct {
 	Number  uint64
 	Cluster string
 	Tags    []string
+	Closed  bool // it keeps its replicas, but gets no others
 	Up      bool
 	Free    int64 // bytes that streams may still reserve, in the type of storage in question
 	Streams int   // that have a replica there
@@ -137,7 +138,7 @@ type refusals struct {
 
 // fits reports whether a server on its own meets the requirements, and records the first one that it does not.
 func (r *refusals) fits(s Server, want Want, has bool) bool {
-	if !has && !s.Up && r.leavesUp {
+	if !has && (s.Closed || !s.Up && r.leavesUp) {
 		r.offline = true
 		return false
 	}

@@ -20,7 +20,7 @@ func (e *Engine) joinCluster(report *journal.Report) error {
 			return err
 		}
 	}
-	o := metagroup.Options{FS: e.o.FS, Dir: e.o.Dir, Log: e.log, Tasks: e.tasks, Quota: e.env.Quota, Restart: e.restart}
+	o := metagroup.Options{ID: e.o.ID, FS: e.o.FS, Dir: e.o.Dir, Log: e.log, Tasks: e.tasks, Quota: e.env.Quota, Restart: e.restart}
 	r := recovery{Engine: e}
 	if e.o.Members.InitialVoters == nil {
 		r.renewal = &metagroup.Renewal{Options: o, Node: e.o.Members.Node}

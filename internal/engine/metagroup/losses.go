@@ -102,13 +102,12 @@ func (ls *Losses) ConfirmRemoval(server consensus.Node) bool {
 	return warned
 }
 
-// RemovalRisk lists the streams that lose replicas or data if a server never comes back; "" if there is none. Streams
-// that no other server has are already lost.
+// RemovalRisk lists the streams that lose replicas or data if a server never comes back; "" if there is none.
 func (ls *Losses) RemovalRisk(server consensus.Node) string {
 	if ls.g.net.IsUp(server) {
 		return "" // its streams can still move
 	}
-	var names []string
+	var names, only []string
 	for _, a := range ls.g.Streams() {
 		all := a.Replicas
 		if a.Move != nil {
@@ -116,15 +115,23 @@ func (ls *Losses) RemovalRisk(server consensus.Node) string {
 		}
 		has := slices.ContainsFunc(all, func(c meta.ReplicaRef) bool { return c.Server == server })
 		left := slices.DeleteFunc(slices.Clone(all), func(c meta.ReplicaRef) bool { return c.Server == server || ls.isGone(c.Server) })
-		if has && len(left) > 0 && 2*len(left) <= len(all) {
-			names = append(names, a.Account+" > "+a.Config.Name)
+		if name := a.Account + " > " + a.Config.Name; has && len(left) == 0 {
+			only = append(only, name)
+		} else if has && 2*len(left) <= len(all) {
+			names = append(names, name)
 		}
 	}
-	if names == nil {
+	var risks []string
+	if names != nil {
+		risks = append(risks, "most replicas of these streams are lost: "+abbreviate(names)+". They can go on with what the others have, and may lose their last messages")
+	}
+	if only != nil {
+		risks = append(risks, "these streams are lost, because no other server has them: "+abbreviate(only))
+	}
+	if risks == nil {
 		return ""
 	}
-	return fmt.Sprintf("without server %s, most replicas of these streams are lost: %s. They can go on with what the others have, and may lose their last messages. To accept that, send the request again within five minutes",
-		ls.g.net.ServerName(server), abbreviate(names))
+	return fmt.Sprintf("without server %s, %s. To accept that, send the request again within five minutes", ls.g.net.ServerName(server), strings.Join(risks, ". Also, "))
 }
 
 // abbreviate lists names, up to a limit.

@@ -39,6 +39,7 @@ type Host interface {
 
 // Options are what a member needs from its server.
 type Options struct {
+	ID      string // of the server, as in INFO
 	FS      disk.FS
 	Dir     string
 	Log     *slog.Logger
@@ -163,7 +164,7 @@ func (m *Member) Group() *Group {
 
 // Describe describes this server, without its streams and its free space.
 func (m *Member) Describe() peerrpc.Peer {
-	p := peerrpc.Peer{Node: m.net.Self, Name: m.net.Name, Cluster: m.net.ClusterName(), Tags: m.net.Tags, Version: meta.Version}
+	p := peerrpc.Peer{Node: m.net.Self, ID: m.ID, Name: m.net.Name, Cluster: m.net.ClusterName(), Tags: m.net.Tags, Version: meta.Version}
 	if g := m.Group(); g != nil {
 		p.Meta = g.ID
 	}

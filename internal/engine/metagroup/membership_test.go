@@ -10,6 +10,7 @@ import (
 
 	"dunlin/internal/base/disk"
 	"dunlin/internal/engine/consensus"
+	"dunlin/internal/engine/jetstream"
 	"dunlin/internal/testkit/streamtest"
 )
 
@@ -434,4 +435,59 @@ func TestServersAreLostInTurn(t *testing.T) {
 		}
 		f.KillAll()
 	})
+}
+
+// TestEvacuatedServerGetsNoStreams: that lasts until it is restarted.
+func TestEvacuatedServerGetsNoStreams(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := startServers(t, 4)
+		if answer := f.MetaLeader().SystemRequest("SERVER.EVACUATE", `{"peer":"S4"}`); !strings.Contains(answer, `"success":true`) {
+			t.Fatal(answer)
+		}
+		time.Sleep(time.Second)
+		f.ExpectError("STREAM.CREATE.S", `{"name":"S","num_replicas":4}`, "no suitable peers")
+		f.Options = func(o *jetstream.Options) { o.ID = "second run" }
+		f.Restart(4)
+		f.Until("$JS.API.STREAM.CREATE.S", `{"name":"S","num_replicas":4}`, `"did_create":true`)
+	})
+}
+
+// TestRemovalNamesStreamsWithOneReplica: they are lost with their server.
+func TestRemovalNamesStreamsWithOneReplica(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := startServers(t, 3)
+		f.Create(`{"name":"ONE"}`)
+		time.Sleep(time.Second)
+		on := replicaServers(f, "ONE")[0]
+		f.Kill(on)
+		time.Sleep(3 * time.Second)
+		for _, want := range []string{`no other server has them: A`, `"success":true`} {
+			if answer := f.MetaLeader().SystemRequest("SERVER.REMOVE", fmt.Sprintf(`{"peer":"S%d"}`, on)); !strings.Contains(answer, want) {
+				t.Errorf("%s, want %s", answer, want)
+			}
+		}
+	})
+}
+
+// TestShrinkToOneServer: the others are removed while they run, and then stopped. Any server may be the last one.
+func TestShrinkToOneServer(t *testing.T) {
+	for last := consensus.Node(1); last <= 3; last++ {
+		synctest.Test(t, func(t *testing.T) {
+			f := startServers(t, 3)
+			f.Create(`{"name":"S","subjects":["s"],"num_replicas":3}`)
+			f.Expect("s", "message", `"seq":1`)
+			f.Until("$JS.API.STREAM.UPDATE.S", `{"name":"S","subjects":["s"]}`, `"num_replicas":1`)
+			for _, self := range []consensus.Node{1 + last%3, 1 + (last+1)%3} {
+				time.Sleep(3 * time.Second)
+				if answer := f.MetaLeader().SystemRequest("SERVER.REMOVE", fmt.Sprintf(`{"peer":"S%d"}`, self)); !strings.Contains(answer, `"success":true`) {
+					t.Fatal(answer)
+				}
+				time.Sleep(5 * time.Second)
+				f.Kill(self)
+			}
+			mustBeHealthy(f, f.Restart(last))
+			f.Expect("s", "message", `"seq":2`)
+			f.Create(`{"name":"T"}`)
+		})
+	}
 }

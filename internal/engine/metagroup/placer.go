@@ -56,6 +56,16 @@ func (pl *Placer) Evacuate(node consensus.Node) (left int) {
 	return left
 }
 
+// Close keeps new replicas away from a server that has been evacuated, until it is restarted.
+func (pl *Placer) Close(ctx context.Context, s *meta.Server) error {
+	next, servers := *s, pl.g.member.liveServers()
+	next.Evacuated = new("")
+	if at := slices.IndexFunc(servers, func(p peerrpc.Peer) bool { return p.Node == s.Node }); at >= 0 {
+		next.Evacuated = &servers[at].ID
+	}
+	return pl.g.Propose(ctx, &meta.Command{Server: &next})
+}
+
 // PlaceNew chooses the servers for a new stream, preferably in the cluster near.
 func (pl *Placer) PlaceNew(a *meta.Assignment, near string) (err *jsapi.Error) {
 	a.Replicas, err = pl.placeNear(near, a.Config, nil, 0)
@@ -169,8 +179,9 @@ func (pl *Placer) placeNear(cluster string, config *jsapi.StreamConfig, have []m
 func (pl *Placer) candidates(kind jsapi.Storage) (list []placement.Server) {
 	loads, up, largest := pl.loads(kind), map[consensus.Node]bool{}, int64(0)
 	add := func(node consensus.Node, cluster string, tags []string, free int64) {
-		l := loads[node]
-		list = append(list, placement.Server{Number: uint64(node), Cluster: cluster, Tags: tags, Up: up[node], Free: free, Streams: l.Streams, Replicated: l.Replicated})
+		l, listed := loads[node], pl.g.Server(node)
+		closed := listed != nil && listed.Evacuated != nil
+		list = append(list, placement.Server{Number: uint64(node), Closed: closed, Cluster: cluster, Tags: tags, Up: up[node], Free: free, Streams: l.Streams, Replicated: l.Replicated})
 	}
 	for _, p := range pl.g.member.liveServers() {
 		if up[p.Node] = p.Meta == pl.g.ID && !pl.g.IsRemoved(p.Node); up[p.Node] {

@@ -56,6 +56,7 @@ func TestRescue(t *testing.T) {
 		expectSystem(f, "META.RESCUE", `{"quorum_needed":2}`, "2 servers were to go on, and 1 can be reached")
 		expectSystem(f, "META.RESCUE", `{"quorum_needed":1}`, `"prev_quorum":2,"new_quorum":1`)
 		time.Sleep(2 * time.Second)
+		expectSystem(f, "SERVER.REMOVE", `{"peer":"S1"}`, "these streams are lost, because no other server has them")
 		expectSystem(f, "SERVER.REMOVE", `{"peer":"S1"}`, `"success":true`)
 		expectSystem(f, "SERVER.REMOVE", `{"peer":"S3"}`, `most replicas of these streams are lost: A \u003e S. They can go on`)
 		expectSystem(f, "SERVER.REMOVE", `{"peer":"S3"}`, `"success":true`)

@@ -29,7 +29,9 @@ func (v *voters) registerServers(ctx context.Context) {
 	for _, p := range g.member.liveServers() {
 		now := &meta.Server{Node: p.Node, Name: p.Name, Cluster: p.Cluster, Tags: p.Tags, Version: p.Version}
 		if listed := g.Server(p.Node); listed != nil {
-			now.Twin = listed.Twin
+			if now.Twin = listed.Twin; listed.Evacuated != nil && *listed.Evacuated == p.ID {
+				now.Evacuated = listed.Evacuated
+			}
 		}
 		if p.Meta != g.ID || reflect.DeepEqual(g.Server(p.Node), now) {
 			continue

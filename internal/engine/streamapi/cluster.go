@@ -313,6 +313,10 @@ func (r clusterRequest) evacuateServer() {
 		r.fail(jsapi.ErrPeerRemap)
 		return
 	}
+	if err := r.g.Placer.Close(r.svc.Env.Tasks.Context(), s); err != nil {
+		r.fail(refusalOf(err, jsapi.ErrClusterNotAvail))
+		return
+	}
 	r.success()
 }
 
