@@ -91,7 +91,7 @@ func (e *Engine) ClusterHealth(metaOnly bool) *sysapi.HealthFault {
 	}
 	ctx, cancel := context.WithTimeout(e.tasks.Context(), healthTimeout)
 	defer cancel()
-	if !g.CaughtUp(ctx) {
+	if !g.CaughtUp(ctx) || g.Starting() {
 		return fault("JetStream is not current with the meta leader")
 	}
 	if metaOnly {

@@ -61,13 +61,14 @@ func (ls *Losses) MissingReplicas(unopened func(*meta.Assignment) bool) string {
 	}
 	if names := streamNames(streams, func(s *meta.Assignment) bool { return ls.awaitsReplacement(s, replaced) }); names != "" {
 		return fmt.Sprintf("a removed server's replicas of %s have not been replaced yet. Stop no other server. "+
-			"If this persists, check their placement and leader with nats stream info", names)
+			"If this persists, add a server or lower their replicas, and check their placement and leader with nats stream info", names)
 	}
 	if slices.ContainsFunc(replaced, votes) {
 		return "a removed server with this name still has a vote in the meta group. Stop no other server until it has been replaced"
 	}
 	for _, s := range streams {
-		if s.InitialVoters != nil && s.Aside == "" && s.ReplicaOn(g.net.Self) != nil && unopened(s) {
+		growing := s.Move != nil && len(s.Move.From) < 3 && len(s.Replicas) >= 3 // its new replicas may not vote yet
+		if s.InitialVoters != nil && s.Aside == "" && s.ReplicaOn(g.net.Self) != nil && (growing || unopened(s)) {
 			return fmt.Sprintf("JetStream stream '%s > %s' is not current", s.Account, s.Config.Name)
 		}
 	}
@@ -75,8 +76,8 @@ func (ls *Losses) MissingReplicas(unopened func(*meta.Assignment) bool) string {
 }
 
 // awaitsReplacement reports whether a stream still counts on a removed server, and that concerns this one: the removed
-// server had its name, or this one is taking over the replica. A stream without any other replica is lost, so waiting
-// would not help.
+// server had its name, this one is taking over the replica, or the stream could not do without this one. A stream
+// without any other replica is lost, so waiting would not help.
 func (ls *Losses) awaitsReplacement(s *meta.Assignment, namesakes []consensus.Node) bool {
 	if s.InitialVoters == nil || s.Aside != "" {
 		return false
@@ -87,10 +88,12 @@ func (ls *Losses) awaitsReplacement(s *meta.Assignment, namesakes []consensus.No
 	}
 	self := ls.g.net.Self
 	takesOver := s.ReplicaOn(self) != nil && !slices.ContainsFunc(had, func(c meta.ReplicaRef) bool { return c.Server == self })
+	left := len(slices.DeleteFunc(slices.Clone(had), func(c meta.ReplicaRef) bool { return ls.isGone(c.Server) }))
+	fragile := s.ReplicaOn(self) != nil && len(had) >= 3 && left < len(had) && 2*(left-1) <= len(had)
 	affected := slices.ContainsFunc(had, func(c meta.ReplicaRef) bool {
-		return slices.Contains(namesakes, c.Server) || takesOver && ls.g.IsRemoved(c.Server)
+		return slices.Contains(namesakes, c.Server) || (takesOver || fragile) && ls.g.IsRemoved(c.Server)
 	})
-	return affected && slices.ContainsFunc(had, func(c meta.ReplicaRef) bool { return !ls.isGone(c.Server) })
+	return affected && left > 0
 }
 
 // streamNames lists some of the streams that match; "" if none does.

@@ -114,3 +114,35 @@ func awaitHealthy(f *streamtest.Cluster, self consensus.Node, within time.Durati
 	}
 	return false, reason
 }
+
+// TestHealthyMeansReady: a new cluster supports everything as soon as a server is healthy.
+func TestHealthyMeansReady(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := &streamtest.Cluster{T: t, Discover: true}
+		defer f.KillAll()
+		for self := range consensus.Node(3) {
+			f.Start(self+1, disk.NewMem())
+		}
+		mustBeHealthy(f, 1)
+		if !f.All()[1].Engine.MetaGroup().Upgraded() {
+			t.Error("the server would refuse atomic batches")
+		}
+	})
+}
+
+// TestHealthAfterARemoval: a stream with three replicas has two left, so neither of them may be stopped.
+func TestHealthAfterARemoval(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := startServers(t, 3)
+		f.Create(`{"name":"S","num_replicas":3}`)
+		f.Kill(3)
+		time.Sleep(3 * time.Second)
+		f.MetaLeader().SystemRequest("SERVER.REMOVE", `{"peer":"S3"}`)
+		time.Sleep(3 * time.Second)
+		if healthy, reason := awaitHealthy(f, 1, time.Second); healthy || !strings.Contains(reason, "'A > S'") {
+			t.Errorf("healthy: %t; %s", healthy, reason)
+		}
+		f.Start(4, disk.NewMem())
+		mustBeHealthy(f, 1)
+	})
+}

@@ -108,3 +108,14 @@ func (v *voters) reconcile() {
 		_ = g.log.Change(peerrpc.ChangeOf(step))
 	}
 }
+
+// Starting reports whether all servers support the current version, but have not agreed to use it yet. Until then, they
+// refuse some requests.
+func (g *Group) Starting() bool {
+	if g.Upgraded() || slices.ContainsFunc(g.Servers(), func(s *meta.Server) bool { return s.Version < meta.Version }) {
+		return false
+	}
+	live := g.member.liveServers()
+	return !slices.ContainsFunc(live, func(p peerrpc.Peer) bool { return p.Version < meta.Version }) &&
+		!slices.ContainsFunc(g.log.Status().Members.Voters, func(n consensus.Node) bool { return !g.net.IsUp(n) })
+}
