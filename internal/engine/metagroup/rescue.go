@@ -43,7 +43,7 @@ func (g *Group) Rescue(ctx context.Context, quorum int) (needed int, err error) 
 	switch {
 	case quorum > needed:
 		return 0, errQuorum
-	case g.merger.smallerGroup() != 0:
+	case slices.ContainsFunc(g.net.Peers(), func(p peerrpc.Peer) bool { return p.Meta != 0 && p.Meta < g.ID && g.Server(p.Node) != nil }):
 		return needed, nil // another server was faster, and will invite this one
 	}
 	first, mine := g.net.Self, g.log.Last()
