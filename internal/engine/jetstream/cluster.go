@@ -14,21 +14,17 @@ import (
 )
 
 // joinCluster connects the engine to the other servers and their meta group.
-func (e *Engine) joinCluster(report *journal.Report) error {
+func (e *Engine) joinCluster(r recovery, report *journal.Report) error {
 	if e.o.Domain != "" {
 		if err := e.loadNeighbour(); err != nil {
 			return err
 		}
 	}
-	o := metagroup.Options{ID: e.o.ID, FS: e.o.FS, Dir: e.o.Dir, Log: e.log, Tasks: e.tasks, Quota: e.env.Quota, Restart: e.restart}
-	r := recovery{Engine: e}
-	if e.o.Members.InitialVoters == nil {
-		r.renewal = &metagroup.Renewal{Options: o, Node: e.o.Members.Node}
-	}
 	votes, err := r.open(report)
 	if err != nil {
 		return err
 	}
+	o := e.memberOptions()
 	o.Catalog, o.Host = e.catalog, &reconciler{Engine: e, Locker: e.changing, unopened: map[journal.ID]*partition.Partition{}}
 	m, err := metagroup.Open(o, e.o.Members)
 	if err != nil {
@@ -45,6 +41,11 @@ func (e *Engine) joinCluster(report *journal.Report) error {
 	e.tasks.Go("rebalance", (&rebalancer{Engine: e, since: map[consensus.Node]time.Time{}, transfers: map[*partition.Partition]leaderTransfer{}}).run)
 	e.tasks.Go("watchdog", (&watchdog{Engine: e}).run)
 	return m.Start(n)
+}
+
+// memberOptions lack the catalog and the host.
+func (e *Engine) memberOptions() metagroup.Options {
+	return metagroup.Options{ID: e.o.ID, FS: e.o.FS, Dir: e.o.Dir, Log: e.log, Tasks: e.tasks, Quota: e.env.Quota, Restart: e.restart}
 }
 
 func (e *Engine) restart() {

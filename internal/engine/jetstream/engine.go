@@ -157,6 +157,10 @@ func (e *Engine) open() error {
 	o := e.o.Journal
 	o.FS, o.Dir, o.Tasks = e.o.FS, filepath.Join(e.o.Dir, "journal"), e.tasks
 	o.Pinned, o.Stalled, o.SyncInterval = e.pinned, e.env.Quota.Disk.Stalled, e.o.SyncInterval
+	r := e.newRecovery()
+	if r.renewal != nil {
+		o.Losing = r.renewal.LoseJournal
+	}
 	j, report, err := journal.Open(o)
 	if err != nil {
 		return err
@@ -175,7 +179,7 @@ func (e *Engine) open() error {
 		e.log.Info("Discarded an incomplete write at the end of the journal; no acknowledged message was lost, except in streams with persist_mode async")
 	}
 	if e.o.Members != nil {
-		return e.joinCluster(report)
+		return e.joinCluster(r, report)
 	}
 	e.catalog, err = catalog.Open(e.o.FS, e.o.Dir, j)
 	return err

@@ -3,14 +3,18 @@ package jetstream
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
 	"dunlin/internal/base/disk"
 	"dunlin/internal/core/meta"
 	"dunlin/internal/engine/catalog"
+	"dunlin/internal/engine/consensus"
 	"dunlin/internal/engine/journal"
 	"dunlin/internal/engine/metagroup"
+	"dunlin/internal/engine/partition"
+	"dunlin/internal/engine/replica"
 	"dunlin/internal/proto/jsapi"
 )
 
@@ -69,9 +73,16 @@ func (rc *reconciler) claim(ctx context.Context, g *metagroup.Group, id journal.
 func (rc *reconciler) inherit(g *metagroup.Group, have, want *meta.Assignment) (next *meta.Assignment, done bool, err error) {
 	former, decided := g.Losses.Predecessor(have)
 	switch {
-	case former == nil:
-		return have, !decided, nil // the directory was copied from another server
-	case want == nil || !have.SameOrigin(want):
+	case !decided:
+		if want != nil && want.Deleted {
+			rc.closeStream(have.ID)
+		}
+		return nil, true, nil
+	case former == nil && have.InitialVoters == nil: // the directory was copied from another server
+		return have, false, nil
+	case want == nil && !g.Wrote(have): // a rescue has lost the stream's creation
+		return nil, true, nil
+	case former == nil || want == nil || !have.SameOrigin(want):
 		return nil, false, rc.retire(have)
 	case want.Deleted:
 		return nil, false, rc.removeLocal(have)
@@ -98,7 +109,11 @@ func (rc *reconciler) inherit(g *metagroup.Group, have, want *meta.Assignment) (
 // retire keeps the files of a stream that has continued without them, or was deleted, while their server was away.
 func (rc *reconciler) retire(have *meta.Assignment) error {
 	rc.closeStream(have.ID)
-	aside, err := disk.SetAside(rc.o.FS, catalog.MessagesDir(rc.o.Dir, have.ID), ".replaced")
+	dir := catalog.MessagesDir(rc.o.Dir, have.ID)
+	if err := replica.Keep(rc.o.FS, dir, rc.journal, have.ID); err != nil && !errors.As(err, new(*journal.LostError)) {
+		return err
+	}
+	aside, err := disk.SetAside(rc.o.FS, dir, ".replaced")
 	if err != nil {
 		return err
 	}
@@ -106,4 +121,27 @@ func (rc *reconciler) retire(have *meta.Assignment) error {
 		rc.log.Error(fmt.Sprintf("Stream %q of account %q was deleted, or has continued without this server. Its files are kept in %s", have.Config.Name, have.Account, aside))
 	}
 	return rc.discard(have)
+}
+
+// Needs implements metagroup.Host. Of two voters, each has all messages.
+func (rc *reconciler) Needs(server consensus.Node) bool {
+	for _, p := range rc.env.Select(func(p *partition.Partition) bool { return p.Log() != nil && p.Assignment().ReplicaOn(server) != nil }) {
+		status, mine := p.Log().Status(), p.Assignment().ReplicaOn(rc.env.Net.Self)
+		pair := mine != nil && len(status.Members.Voters) == 2 && len(status.Members.Outgoing) == 0 && slices.Contains(status.Members.Voters, mine.Number)
+		if !pair && !rc.env.Net.HasLeader(p.Log(), p.Assignment().Locations()) {
+			return true
+		}
+	}
+	return false
+}
+
+// isUnclaimed reports whether the commands of a stream that a lost catalog has listed may leave the journal. Those of a
+// Raft group may not, because only the journal can give them back to it.
+func (e *Engine) isUnclaimed(id journal.ID) bool {
+	g := e.member.Group()
+	if g == nil || g.Server(e.env.Net.Self) == nil || e.catalog.Get(id) != nil {
+		return false
+	}
+	a := g.Stream(id)
+	return a == nil || a.InitialVoters == nil || len(a.Replicas) > 1 && a.ReplicaOn(e.env.Net.Self) == nil && a.Move == nil
 }

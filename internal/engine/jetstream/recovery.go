@@ -14,7 +14,14 @@ import (
 // as a new member, and the others give it what it has lost.
 type recovery struct {
 	*Engine
-	renewal *metagroup.Renewal // nil if the server has no identity of its own, in tests
+	renewal *metagroup.Renewal // nil if the server has no identity of its own
+}
+
+func (e *Engine) newRecovery() recovery {
+	if m := e.o.Members; m != nil && m.InitialVoters == nil {
+		return recovery{e, &metagroup.Renewal{Options: e.memberOptions(), Node: m.Node, Expect: m.Expect}}
+	}
+	return recovery{Engine: e}
 }
 
 // open opens the catalog and the votes.

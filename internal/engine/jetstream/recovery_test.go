@@ -208,3 +208,63 @@ func TestFailedJournalIsReopened(t *testing.T) {
 		f.awaitRepair(f.Restart(3), true)
 	})
 }
+
+// TestDamageOnTheOnlyVoter: no other server could admit it again, so it keeps its number.
+func TestDamageOnTheOnlyVoter(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := &streamtest.Cluster{T: t, Discover: true, Configured: 1}
+		t.Cleanup(f.KillAll)
+		f.Start(1, disk.NewMem())
+		time.Sleep(5 * time.Second)
+		for _, name := range []string{"HURT", "WHOLE"} {
+			f.Create(`{"name":"` + name + `"}`)
+			f.Expect(name, "body of "+name, `"seq":1`)
+		}
+		time.Sleep(2 * time.Second)
+		fs := f.Kill(1)
+		streamtest.EachFile(t, fs, "js/journal", func(name string, text []byte) {
+			if at := bytes.Index(text, []byte("body of HURT")); at >= 0 {
+				changeFile(t, fs, name, func(text []byte) []byte { text[at] ^= 1; return text })
+			}
+		})
+		f.Start(1, fs)
+		f.Expect("WHOLE", "message", `"seq":2`)
+		f.Until("$JS.API.STREAM.CREATE.T", `{"name":"T"}`, `"name":"T"`)
+	})
+}
+
+// TestRenamedServerWithDamage: without server_name, a server has another name after each start.
+func TestRenamedServerWithDamage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newDamagedCluster(t)
+		fs, options := f.Kill(3), f.Options
+		changeFile(t, fs, "js/votes", fileDamage["flipped"])
+		f.Options = func(o *jetstream.Options) { options(o); o.Server = "renamed" }
+		f.Start(13, fs)
+		time.Sleep(10 * time.Second)
+		f.awaitRepair(13, true)
+	})
+}
+
+// TestUnmountedDiskIsAwaited: the server does not start again in the empty directory below the mount.
+func TestUnmountedDiskIsAwaited(t *testing.T) {
+	for _, unmounted := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			f := newDamagedCluster(t)
+			fs := f.All()[3].FS
+			if unmounted {
+				fs.SetSpace(1 << 30)
+			}
+			fs.Script(func(op disk.Op, _ string) error {
+				if op == disk.OpHeld {
+					return errors.New("the directory is gone")
+				}
+				return nil
+			})
+			time.Sleep(time.Minute)
+			if restarted := len(f.restarts) > 0; restarted == unmounted {
+				t.Errorf("unmounted: %t, restarted: %t", unmounted, restarted)
+			}
+		})
+	}
+}

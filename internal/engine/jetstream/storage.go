@@ -111,7 +111,7 @@ func (e *Engine) pinned(id journal.ID, _ uint64) {
 		e.tasks.Go("save", func(context.Context) {
 			e.changing.Lock()
 			defer e.changing.Unlock()
-			if e.catalog.Get(id) == nil {
+			if e.isUnclaimed(id) {
 				e.moveOutOfJournal(id)
 			}
 		})

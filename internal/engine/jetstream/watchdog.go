@@ -28,10 +28,12 @@ const (
 // watchdog checks the disk of a server in a cluster. While it cannot store messages, other servers lead.
 type watchdog struct {
 	*Engine
+	size    int64     // of the disk at the start
 	probeAt time.Time // zero unless only a restart helps
 }
 
 func (w *watchdog) run(ctx context.Context) {
+	_, w.size = w.env.Quota.Disk.Space()
 	for task.Sleep(ctx, watchEvery) {
 		unfit, fastest := map[consensus.Node]bool{}, time.Duration(0)
 		for _, p := range w.env.Net.Peers() {
@@ -71,8 +73,20 @@ func (w *watchdog) recover() {
 	}
 }
 
-// probe writes a file to see whether the disk works.
+var errOtherDisk = errors.New("the disk is no longer mounted")
+
+// probe writes a file to see whether the disk works. A directory that is gone is only created again on a disk of the
+// same size, because otherwise its disk was probably unmounted, and will come back.
 func (w *watchdog) probe() error {
+	for dir := w.o.Dir; w.env.Quota.Disk.Gone(); dir = filepath.Dir(dir) {
+		size, err := w.o.FS.Size(dir)
+		if err == nil && size == w.size {
+			break
+		}
+		if err == nil || dir == filepath.Dir(dir) {
+			return errOtherDisk
+		}
+	}
 	name := filepath.Join(w.o.Dir, "probe")
 	if err := w.o.FS.MakeDir(w.o.Dir); err != nil {
 		return err

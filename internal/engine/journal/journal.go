@@ -32,6 +32,9 @@ type Options struct {
 	// Stalled is called, on the journal's goroutine, with the reason why nothing is written or accepted: the disk is
 	// full. It is called with nil when that is over.
 	Stalled func(full error)
+	// Losing is called by Open before it removes the only sign that entries may be lost: it sets a file aside, or begins
+	// a new journal. An error ends Open.
+	Losing func(why error) error
 
 	FileSize int64 // [64 MiB]
 	Total    int64 // of all files; new messages are refused at 90 % [4 GiB]
@@ -74,6 +77,9 @@ func (o *Options) setDefaults(disk int64) {
 	o.SyncInterval = cmp.Or(o.SyncInterval, 2*time.Minute)
 	if o.Stalled == nil {
 		o.Stalled = func(error) {}
+	}
+	if o.Losing == nil {
+		o.Losing = func(error) error { return nil }
 	}
 	if o.Pinned == nil {
 		o.Pinned = func(ID, uint64) {}

@@ -63,7 +63,6 @@ type Report struct {
 	// Torn: the last batch was incomplete when the server stopped, and was discarded. It contained nothing that had to
 	// survive.
 	Torn bool
-	New  bool // the folder had no journal
 	// Warnings are signs of a failing disk that have not caused any loss yet.
 	Warnings []string
 }
@@ -117,7 +116,9 @@ func (j *Journal) recover(report *Report) error {
 			}
 		case f.damaged && err == nil:
 			early = append(early, Damage{File: f.name, To: f.size, Unsure: true, Cause: fmt.Sprintf("Journal file %s has no valid header, and was renamed to %s", f.name, f.aside())})
-			err = j.setAside(f)
+			if err = j.o.Losing(fmt.Errorf("journal file %s has no valid header", f.name)); err == nil {
+				err = j.setAside(f)
+			}
 		default:
 			j.w.spare = append(j.w.spare, f)
 		}
@@ -127,7 +128,11 @@ func (j *Journal) recover(report *Report) error {
 	}
 	defer func() { report.Damage = append(report.Damage, early...) }()
 	used := &j.table.files
-	report.New = len(*used) == 0
+	if len(*used) == 0 {
+		if err := j.o.Losing(errors.New("the journal is missing, and with it the last messages of streams with one replica")); err != nil {
+			return err
+		}
+	}
 	slices.SortFunc(*used, func(a, b *file) int { return cmp.Compare(a.number, b.number) })
 	for i, f := range *used {
 		if i > 0 && f.number == (*used)[i-1].number {

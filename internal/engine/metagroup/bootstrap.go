@@ -243,7 +243,11 @@ func (m *Member) receiveInvitation(body []byte) error {
 		return fmt.Errorf("an invitation of another server is not valid: %w", cmp.Or(err, errors.New("it names no group or no voters")))
 	}
 	m.Host.Abandon(in.Lost)
-	if in.Removed && in.Replaced {
+	if in.Removed {
+		m.removedAt.CompareAndSwap(0, time.Now().UnixNano())
+	}
+	// A server that has been running beside its successor does not take over when that one is restarted.
+	if in.Removed && in.Replaced && time.Since(time.Unix(0, m.removedAt.Load())) < succeedAfter {
 		m.Renew(errors.New("another store_dir has taken the place of this one in the meantime"))
 	} else if in.Removed {
 		if !m.removed.Swap(true) {

@@ -252,7 +252,8 @@ func (g *Group) Stamp(a meta.Assignment) *meta.Assignment {
 
 // maintain invites other servers and, on the leader, keeps the list of servers and the voters up to date.
 func (g *Group) maintain(ctx context.Context) {
-	for saved := false; ; {
+	var saved []consensus.Node // the voters in the file
+	for {
 		for _, p := range g.member.liveServers() {
 			switch {
 			case g.IsRemoved(p.Node):
@@ -273,9 +274,11 @@ func (g *Group) maintain(ctx context.Context) {
 		} else {
 			g.successors.seen = nil
 		}
-		if !saved && g.Upgraded() {
-			saved = g.Save() == nil // after a restart, streams need not wait until this server has read the log again
+		// After a restart, streams need not wait until this server has read the log again, and Renewal knows the voters.
+		if voters := g.log.Status().Members.Voters; !slices.Equal(voters, saved) && g.Upgraded() && g.Save() == nil {
+			saved = voters
 		}
+		g.successors.nameFormer(ctx)
 		if !task.Sleep(ctx, pollEvery) {
 			return
 		}

@@ -28,9 +28,10 @@ type identity struct {
 	Left []journal.ID `json:"left,omitempty"`
 	// Promised is only used by a server that belongs to no group yet.
 	Promised promise `json:"promised,omitzero"`
-	// JournalDamage identifies the damage for which the server has already taken a new number.
-	JournalDamage string `json:"journal_damage,omitempty"`
-	fixed         bool   // given by the options, and not read from the disk
+	// Former are the numbers that the server has given up, and JournalDamage is the damage that it has done so for.
+	Former        []consensus.Node `json:"former,omitempty"`
+	JournalDamage []string         `json:"journal_damage,omitempty"`
+	fixed         bool             // given by the options, and not read from the disk
 }
 
 func (o *Options) identityPath() string { return filepath.Join(o.Dir, identityFile) }
@@ -56,6 +57,9 @@ func (o *Options) saveIdentity(id *identity) error {
 func (m *Member) saveIdentity(id *identity) error {
 	if m.renewing.Load() {
 		return journal.ErrClosed
+	}
+	if m.stored != nil {
+		id.Former, id.JournalDamage = m.stored.Former, m.stored.JournalDamage
 	}
 	return m.Options.saveIdentity(id)
 }

@@ -33,6 +33,8 @@ type Host interface {
 	Joined(g *Group, tasks *task.Group)
 	// Reconcile makes the server's replica of a stream match the metadata. After an error it is called again.
 	Reconcile(ctx context.Context, g *Group, id journal.ID) error
+	// Needs reports whether a stream here has no leader, and may lack messages that only another server has.
+	Needs(server consensus.Node) bool
 	// Abandon closes streams that have continued without this server, which was removed.
 	Abandon(streams []journal.ID)
 }
@@ -61,6 +63,7 @@ type Member struct {
 	current   atomic.Pointer[Group] // nil until this server belongs to a group
 	removed   atomic.Bool           // the meta leader has reported that this server was removed
 	renewing  atomic.Bool           // see Renew
+	removedAt atomic.Int64          // when the meta leader first reported that, as a Unix time in ns
 
 	joining  sync.Mutex // held while this server is joining a group
 	promised promise    // guarded by joining
@@ -95,6 +98,7 @@ func (m *Member) Start(n *peerrpc.Network) error {
 	n.Handle(peerrpc.FrameInvite, m.receiveInvitation)
 	n.HandleSnapshot(peerrpc.SectionMetadata, m.receiveSnapshot)
 	peerrpc.Serve(n, "bring", m.answerImport)
+	peerrpc.Serve(n, "leaderless", m.answerLeaderless)
 	peerrpc.Serve(n, "rescue", m.answerRescue)
 	if m.stored.Meta != 0 {
 		return m.joinGroup(m.stored)

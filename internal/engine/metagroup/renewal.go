@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
+	"slices"
 
 	"dunlin/internal/base/disk"
 	"dunlin/internal/engine/consensus"
@@ -20,24 +21,30 @@ import (
 type Renewal struct {
 	Options
 	Node consensus.Node // in tests, the number to take, or the one to count on from
-	done bool
+	// Expect is how many servers the configuration names. If it is nil, another server is known to lead the meta group.
+	Expect func() int
+	done   bool
 }
 
-// Renew takes a new number, once. It has to return before the evidence is removed.
+// Renew takes a new number, once. It has to return before the evidence is removed. It returns why if the other servers
+// could not continue without this one.
 func (r *Renewal) Renew(why error) error {
 	if r.done {
 		r.Log.Error(why.Error())
 		return nil
 	}
-	id := new(identity)
-	switch err := disk.ReadSealed(r.FS, r.identityPath(), identityMagic, id); {
-	case errors.Is(err, disk.ErrDamaged):
+	id, err := r.readIdentity()
+	switch {
+	case err != nil && !isLost(err):
+		return err
+	case r.isIndispensable(id):
+		return why
+	case err != nil:
 		if err := r.SetAside(identityFile); err != nil {
 			return err
 		}
-		id = new(identity)
-	case err != nil && !errors.Is(err, fs.ErrNotExist):
-		return err
+	default:
+		id.Former = append(id.Former, id.Node)
 	}
 	if id.Node = r.newNode(id.Node); id.Meta == 0 {
 		id.Promised = promise{}
@@ -49,6 +56,28 @@ func (r *Renewal) Renew(why error) error {
 	r.done = true
 	r.Log.Error(fmt.Sprintf("%v. This server rejoins the cluster as a new member, keeps the streams that it has, and gets the rest from the others", why))
 	return nil
+}
+
+func isLost(err error) bool { return errors.Is(err, disk.ErrDamaged) || errors.Is(err, fs.ErrNotExist) }
+
+// readIdentity returns an empty identity with any error.
+func (r *Renewal) readIdentity() (*identity, error) {
+	id := new(identity)
+	if err := disk.ReadSealed(r.FS, r.identityPath(), identityMagic, id); err != nil {
+		return new(identity), err
+	}
+	return id, nil
+}
+
+// isIndispensable reports whether the meta group has so few voters that it could never admit this server again.
+func (r *Renewal) isIndispensable(id *identity) bool {
+	if r.Expect == nil {
+		return false
+	}
+	if saved, err := r.readState(); err == nil {
+		return len(saved.Members.Voters) < 3 && (id.Node == 0 || slices.Contains(saved.Members.Voters, id.Node))
+	}
+	return len(id.InitialVoters) < 3 && r.Expect() < 3
 }
 
 func (r *Renewal) newNode(old consensus.Node) consensus.Node {
@@ -77,30 +106,36 @@ func (r *Renewal) SetAside(file string) error {
 	return err
 }
 
-// CheckJournal renews the server if its journal has lost something. The journal reports the same damage at every start
-// until the file is reused, so the identity remembers it.
+// LoseJournal renews a member of a meta group whose journal has lost something. An indispensable one continues with
+// what it has, like a server that is alone.
+func (r *Renewal) LoseJournal(why error) error {
+	id, err := r.readIdentity()
+	if err != nil && !isLost(err) {
+		return err
+	}
+	if id.Meta == 0 || r.isIndispensable(id) { // see also CheckFiles
+		return nil
+	}
+	return r.Renew(why)
+}
+
+// CheckJournal calls LoseJournal for new damage. The journal reports the same damage at every start until the file is
+// reused, so the identity remembers it.
 func (r *Renewal) CheckJournal(report *journal.Report) error {
-	var damage string
+	var damage []string
 	for _, d := range report.Damage {
 		if d.Unsure || len(d.Groups) > 0 {
-			damage += fmt.Sprint(filepath.Base(d.File), "@", d.From, " ")
+			damage = append(damage, fmt.Sprint(filepath.Base(d.File), "@", d.From))
 		}
 	}
-	id := new(identity)
-	if disk.ReadSealed(r.FS, r.identityPath(), identityMagic, id) != nil || id.Meta == 0 {
-		return nil // see CheckFiles
-	}
-	var err error
-	switch {
-	case report.New:
-		err = r.Renew(errors.New("the journal is missing, and with it the last messages of streams with one replica"))
-	case damage == id.JournalDamage:
+	id, err := r.readIdentity()
+	if isLost(err) || err == nil && slices.Equal(damage, id.JournalDamage) {
 		return nil
-	case damage != "":
-		err = r.Renew(errors.New("the journal has lost commands that this server has confirmed"))
 	}
-	if err == nil {
-		err = disk.ReadSealed(r.FS, r.identityPath(), identityMagic, id)
+	if err == nil && slices.ContainsFunc(damage, func(d string) bool { return !slices.Contains(id.JournalDamage, d) }) {
+		if err = r.LoseJournal(errors.New("the journal has lost commands that this server has confirmed")); err == nil {
+			id, err = r.readIdentity()
+		}
 	}
 	if id.JournalDamage = damage; err == nil {
 		err = r.saveIdentity(id)
@@ -110,8 +145,7 @@ func (r *Renewal) CheckJournal(report *journal.Report) error {
 
 // CheckFiles renews the server if its identity or its metadata is damaged or missing, or its votes are.
 func (r *Renewal) CheckFiles(j *journal.Journal, votes *consensus.Votes) error {
-	id := new(identity)
-	idErr := disk.ReadSealed(r.FS, r.identityPath(), identityMagic, id)
+	id, idErr := r.readIdentity()
 	saved, err := r.readState()
 	if errors.Is(err, disk.ErrDamaged) {
 		if err := r.Renew(err); err != nil {
@@ -120,6 +154,7 @@ func (r *Renewal) CheckFiles(j *journal.Journal, votes *consensus.Votes) error {
 		return r.SetAside(metaFile)
 	}
 	switch first, _ := j.Bounds(id.Meta); {
+	case r.isIndispensable(id): // Open reports a damaged identity
 	case errors.Is(idErr, disk.ErrDamaged), errors.Is(idErr, fs.ErrNotExist) && err == nil:
 		return r.Renew(idErr)
 	case idErr != nil || id.Meta == 0 || r.done:

@@ -50,7 +50,8 @@ func (ls *Losses) MissingReplicas(unopened func(*meta.Assignment) bool) string {
 			continue
 		}
 		if self := g.Server(g.net.Self); !old.Twin && (self == nil || !self.Twin) && ls.dependOn(old.Node) == "" {
-			return fmt.Sprintf("this server is taking the place of the earlier server %q, and still lacks %s. Stop no other server", old.Name, what)
+			return fmt.Sprintf("this server is taking the place of the earlier server %q, and still lacks %s. Stop no other server. "+
+				"If this persists, a stream has no leader without that server: restore the old store_dir, or run: nats server cluster peer-remove %s", old.Name, what, peerrpc.PeerID(old.Node))
 		}
 		return fmt.Sprintf("this server has a different store_dir from the earlier server %q, and lacks %s. Stop no other server. "+
 			"Restore the old store_dir, or if it is lost, run: nats server cluster peer-remove %s", old.Name, what, peerrpc.PeerID(old.Node))

@@ -17,7 +17,7 @@ import (
 const succeedAfter = 3 * time.Second
 
 // successors lets a server with a new number take the place of an earlier one with its name. It removes the earlier one;
-// Placer.restoreReplicaCounts and voters then move its replicas and its vote. Only the meta leader uses it.
+// Placer.restoreReplicaCounts and voters then move its replicas and its vote.
 type successors struct {
 	g    *Group
 	seen map[consensus.Node]presence // of the servers that have namesakes
@@ -33,7 +33,7 @@ func areNamesakes(a, b *meta.Server) bool {
 	return a.Node != b.Node && a.Name == b.Name && a.Cluster == b.Cluster
 }
 
-// reconcile takes one step.
+// reconcile takes one step, on the meta leader.
 func (sc *successors) reconcile(ctx context.Context) {
 	g, servers := sc.g, sc.g.Servers()
 	before := sc.seen
@@ -74,12 +74,54 @@ func (sc *successors) settle(ctx context.Context, s, other *meta.Server) bool {
 		return true
 	case p.up || other.Twin || g.Losses.dependOn(other.Node) != "":
 		return false
+	case s.Node == g.net.Self: // namesakes refuse routes to each other, so only a third server can tell
+		g.log.HandOver()
+		return true
+	case !sc.allHaveLeaders(ctx, other.Node):
+		return false
 	}
 	if g.Propose(ctx, &meta.Command{Remove: other.Node}) == nil { // otherwise it is tried again soon
 		g.member.Log.Warn(fmt.Sprintf("Server %s has returned without its earlier data, or with damaged files; it takes over the replicas that it had", s.Name))
 		g.Placer.restoreReplicaCounts()
 	}
 	return true
+}
+
+// leaderlessCall asks whether a stream with a replica on a server has no leader. The response has true or false.
+type leaderlessCall[T any] struct {
+	Leaderless T `json:"leaderless"`
+}
+
+func (m *Member) answerLeaderless(_ consensus.Node, q *leaderlessCall[consensus.Node]) leaderlessCall[bool] {
+	return leaderlessCall[bool]{m.Host.Needs(q.Leaderless)}
+}
+
+// allHaveLeaders reports whether the streams of a server that is down have continued without it. The metadata cannot
+// tell: the other replicas of a stream that is being moved or restored may not vote yet.
+func (sc *successors) allHaveLeaders(ctx context.Context, server consensus.Node) bool {
+	ctx, cancel := context.WithTimeout(ctx, succeedAfter)
+	defer cancel()
+	others := sc.g.net.Others()
+	open := len(others)
+	peerrpc.Ask(ctx, sc.g.net, others, leaderlessCall[consensus.Node]{server}, func(_ consensus.Node, r *leaderlessCall[bool]) bool {
+		open -= oneIf(!r.Leaderless)
+		return r.Leaderless
+	})
+	return open == 0 && !sc.g.member.Host.Needs(server)
+}
+
+// nameFormer gives the numbers that this server has given up its current name, so that it replaces them although it was
+// renamed. Without server_name, every start renames it. Every server does that for itself.
+func (sc *successors) nameFormer(ctx context.Context) {
+	g := sc.g
+	for _, node := range g.member.stored.Former {
+		self, former := g.Server(g.net.Self), g.Server(node)
+		if self != nil && former != nil && former.Name != self.Name && !g.net.IsUp(node) {
+			next := *former
+			next.Name = self.Name
+			_ = g.Propose(ctx, &meta.Command{Server: &next}) // it is tried again soon
+		}
+	}
 }
 
 func (sc *successors) setTwin(ctx context.Context, s *meta.Server, twin bool) {
@@ -159,12 +201,15 @@ func (ls *Losses) Predecessor(a *meta.Assignment) (replica *meta.ReplicaRef, dec
 	if self == nil {
 		return nil, false
 	}
-	for _, node := range ls.removedNamesakes() {
-		if c := a.ReplicaOn(node); c != nil {
+	former := ls.g.member.stored.Former
+	for _, node := range slices.Concat(ls.removedNamesakes(), former) {
+		if c := a.ReplicaOn(node); c != nil && ls.g.IsRemoved(node) {
 			return c, true
 		}
 	}
-	return nil, !slices.ContainsFunc(ls.g.Servers(), func(s *meta.Server) bool { return areNamesakes(s, self) && a.ReplicaOn(s.Node) != nil })
+	return nil, self.Twin || !slices.ContainsFunc(ls.g.Servers(), func(s *meta.Server) bool {
+		return a.ReplicaOn(s.Node) != nil && (areNamesakes(s, self) || slices.Contains(former, s.Node) && !ls.g.net.IsUp(s.Node))
+	})
 }
 
 // inherited lists the streams that an earlier server with this name may have left here.

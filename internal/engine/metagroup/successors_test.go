@@ -1,6 +1,7 @@
 package metagroup_test
 
 import (
+	"encoding/binary"
 	"fmt"
 	"strings"
 	"testing"
@@ -142,5 +143,43 @@ func TestRemovedServerGetsNoStreams(t *testing.T) {
 				t.Fatal("the removed server got a stream")
 			}
 		}
+	})
+}
+
+// TestOnlyVoterOfAStreamIsNotReplaced: the stream was getting more replicas, which do not have its messages yet.
+func TestOnlyVoterOfAStreamIsNotReplaced(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := startServers(t, 3)
+		f.Create(`{"name":"S","subjects":["s"]}`)
+		_, old := f.Expect("s", "message", `"seq":1`)
+		stream := f.All()[old].Engine.Partition("A", "S").ID
+		f.Mu.Lock()
+		f.Drop = func(_ consensus.Node, frame []byte) bool {
+			return frame[0] == consensus.FrameKind && binary.LittleEndian.Uint64(frame[1:]) == uint64(stream)
+		}
+		f.Mu.Unlock()
+		f.All()[old].Ask("$JS.API.STREAM.UPDATE.S", `{"name":"S","subjects":["s"],"num_replicas":3}`)
+		time.Sleep(3 * time.Second)
+		f.Kill(old)
+		f.Start(old+10, disk.NewMem())
+		time.Sleep(time.Minute)
+		if g := f.All()[old+10].Engine.MetaGroup(); g.IsRemoved(old) || g.Lookup("A", "S").Move == nil {
+			t.Errorf("the server was removed, or the stream is not moving: %+v", g.Lookup("A", "S"))
+		}
+	})
+}
+
+// TestReplacedServerKeepsRunning: it does not take its place back while its successor is restarted.
+func TestReplacedServerKeepsRunning(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := startServers(t, 3)
+		fs := f.Kill(3)
+		f.Start(13, disk.NewMem())
+		mustBeHealthy(f, 13)
+		f.Options = func(o *jetstream.Options) { o.Restart = func() { t.Error("the old server takes a new number") } }
+		f.Start(3, fs)
+		time.Sleep(10 * time.Second)
+		f.Kill(13)
+		time.Sleep(time.Minute)
 	})
 }
