@@ -125,7 +125,7 @@ func Open(o Options) (*Engine, error) {
 	if err := e.open(); err != nil {
 		return nil, errors.Join(err, e.Close())
 	}
-	e.tasks.Go("read all messages", e.env.Scrub)
+	e.tasks.Go("read all messages", e.scrub)
 	e.env.Quota.Disk.WarnOfSpace()
 	return e, nil
 }

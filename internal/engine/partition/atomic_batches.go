@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"dunlin/internal/core/stream"
+	"dunlin/internal/engine/broker"
 	"dunlin/internal/engine/quota"
 	"dunlin/internal/proto/jsapi"
 	"dunlin/internal/proto/wire"
@@ -93,7 +94,7 @@ func (bs *batching) addAtomic(w *batch, subject []byte, m *wire.Msg) bool {
 	limits := e.batchLimits()
 	var a stream.Addition
 	e.countBatches(&bs.open, func() {
-		a = bs.open.Add(now, &limits, &member, subject, stored(m.Body[:m.Header]), m.Body[m.Header:])
+		a = bs.open.Add(now, &limits, &member, subject, broker.StoredHeader(m.Body[:m.Header]), m.Body[m.Header:])
 	})
 	if bs.due == 0 && bs.open.Len() > 0 {
 		bs.due = now + int64(limits.Timeout)

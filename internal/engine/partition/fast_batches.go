@@ -6,6 +6,7 @@ import (
 	"strconv"
 
 	"dunlin/internal/core/stream"
+	"dunlin/internal/engine/broker"
 	"dunlin/internal/proto/jsapi"
 	"dunlin/internal/proto/wire"
 )
@@ -63,7 +64,7 @@ func (bs *batching) fastMessage(r *fastRun, w *batch, subject []byte, m *wire.Ms
 		bs.answerFast(m.Reply, &stream.FastStep{Refused: why})
 		return
 	}
-	bs.addFast(r, w, stream.FastHeld{Subject: subject, Reply: m.Reply, Header: stored(m.Body[:m.Header]), Body: m.Body[m.Header:], Member: member})
+	bs.addFast(r, w, stream.FastHeld{Subject: subject, Reply: m.Reply, Header: broker.StoredHeader(m.Body[:m.Header]), Body: m.Body[m.Header:], Member: member})
 }
 
 // addFast adds a message to the next command, unless it has to wait. The caller holds the inbox's lock.

@@ -1,7 +1,6 @@
 package partition
 
 import (
-	"bytes"
 	"context"
 	"math"
 	"sync"
@@ -240,7 +239,7 @@ func (in *inbox) Deliver(run []wire.Msg, sub *sublist.Sub, b *sublist.Batch) int
 			continue
 		}
 		before := len(w.command)
-		w.command = stream.AddMessage(w.command, subject, stored(m.Body[:m.Header]), m.Body[m.Header:])
+		w.command = stream.AddMessage(w.command, subject, broker.StoredHeader(m.Body[:m.Header]), m.Body[m.Header:])
 		in.held += int64(len(w.command) - before)
 		if len(m.Reply) > 0 {
 			w.acks = append(w.acks, w.addReply(w.n, m.Reply))
@@ -253,30 +252,6 @@ func (in *inbox) Deliver(run []wire.Msg, sub *sublist.Sub, b *sublist.Batch) int
 	in.writers.note(b.Origin)
 	in.requestFlush(b)
 	return len(run)
-}
-
-// stored returns the part of a header that a stream stores. It drops the information about a client of another account,
-// and any status, which readers would misinterpret.
-//
-// A header with Nats- fields gets its final empty line if it lacks one. Otherwise, a field that the state machine adds
-// after its checks would become part of the last value.
-func stored(header []byte) []byte {
-	const version, end = "NATS/1.0", "\r\n"
-	if len(header) == 0 {
-		return nil
-	}
-	rest, versioned := bytes.CutPrefix(header, []byte(version))
-	status := versioned && !bytes.HasPrefix(rest, []byte(end))
-	unterminated := !bytes.HasSuffix(header, []byte(end+end)) && bytes.Contains(header, []byte("Nats-"))
-	if !status && !unterminated && wire.Field(header, broker.RequestInfo) == nil {
-		return header
-	}
-	header = wire.DropField(nil, header, broker.RequestInfo)
-	header = append(header[:len(version)], header[bytes.Index(header, []byte(end)):]...)
-	if len(header) == len(version+end+end) {
-		return nil
-	}
-	return header
 }
 
 // Keeps implements broker.Keeper.

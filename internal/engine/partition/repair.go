@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"dunlin/internal/base/disk"
@@ -149,4 +150,22 @@ func (rp *repairer) reopen() error {
 		p.Wake()
 	}
 	return nil
+}
+
+// CheckSome verifies about so many bytes of messages from a sequence on. It returns where to continue, or 0 at the end,
+// and if the partition is offline.
+func (p *Partition) CheckSome(from uint64, bytes int) (uint64, error) {
+	var next atomic.Uint64
+	damage := p.inLoop(func() error {
+		if p.ended != nil {
+			return nil
+		}
+		n, damage := p.replica.Store.CheckSome(from, bytes)
+		next.Store(n)
+		return damage
+	})
+	if errors.Is(damage, ErrStopping) {
+		return 0, nil
+	}
+	return next.Load(), damage
 }
