@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -11,6 +12,7 @@ import (
 
 	"dunlin/internal/base/disk"
 	"dunlin/internal/core/account"
+	"dunlin/internal/engine/catalog"
 	"dunlin/internal/engine/jetstream"
 	"dunlin/internal/engine/local"
 	"dunlin/internal/proto/jsapi"
@@ -63,8 +65,11 @@ func TestAStoppedStreamHoldsNoSpace(t *testing.T) {
 			t.Fatal(answer)
 		}
 	}
+	dir := catalog.MessagesDir("js", w.Engine.Partition("A", "S").ID)
+	var stopped atomic.Bool
 	fs.Script(func(op disk.Op, name string) error {
-		if op == disk.OpWrite && strings.Contains(name, "messages") {
+		reopens := op == disk.OpOpen && name == dir
+		if reopens || !stopped.Load() && op == disk.OpWrite && strings.Contains(name, "messages") {
 			return errors.New("input/output error")
 		}
 		return nil
@@ -72,7 +77,7 @@ func TestAStoppedStreamHoldsNoSpace(t *testing.T) {
 	for !strings.Contains(w.Call("$JS.API.STREAM.INFO.S", ""), "error") {
 		w.Ask("s", body)
 	}
-	fs.Script(nil)
+	stopped.Store(true)
 	for range 200 {
 		if answer := w.Call("s", body); !strings.Contains(answer, "offline") {
 			t.Fatalf("a message for a stopped stream: %s", answer)

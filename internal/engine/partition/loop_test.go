@@ -21,6 +21,7 @@ func TestFollowerAppliesSlowly(t *testing.T) {
 		})
 		c.Create(`{"name":"S","subjects":["s"],"num_replicas":3}`)
 		_, leader := c.Expect("s", "first", `"seq":1`)
+		time.Sleep(time.Second) // until the follower has all entries
 		slow, resume := c.All()[1+leader%3].Engine.Partition("A", "S"), make(chan struct{})
 		slow.Enqueue(nil, func(*jsapi.Error) { <-resume })
 		before := slow.Log().Last().Index

@@ -131,7 +131,12 @@ func TestMoves(t *testing.T) {
 		if answer := f.SystemRequest("META.LEADER.STEPDOWN", ``); !strings.Contains(answer, `"success":true`) {
 			t.Error(answer)
 		}
-		time.Sleep(time.Second) // otherwise the request would be sent twice
+		time.Sleep(time.Second)                                                 // otherwise the request would be sent twice
+		f.ExpectError("STREAM.PEER.REMOVE.S", `{"peer":"`+leader+`"}`, `10075`) // only the evacuated server is left
+		f.Options = func(o *jetstream.Options) { o.ID = "second run" }
+		evacuated := consensus.Node(third[1] - '0')
+		f.Start(evacuated, f.Kill(evacuated))
+		time.Sleep(3 * time.Second)
 		f.ExpectError("STREAM.PEER.REMOVE.S", `{"peer":"`+leader+`"}`, `"success":true`)
 	})
 }
