@@ -2,6 +2,7 @@ package jetstream_test
 
 import (
 	"bytes"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -267,4 +268,29 @@ func TestUnmountedDiskIsAwaited(t *testing.T) {
 			}
 		})
 	}
+}
+
+// TestDamagedVoteInTheJournal: the votes start again, and the next start does not miss the lost ones.
+func TestDamagedVoteInTheJournal(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newDamagedCluster(t)
+		for range 10 { // more votes than the server will have again soon
+			f.Request("$JS.API.STREAM.LEADER.STEPDOWN.S", "")
+			time.Sleep(2 * time.Second)
+		}
+		a := f.All()[3].Engine.MetaGroup().Lookup("A", "S")
+		vote := binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(nil, uint64(a.ID)), uint64(a.ReplicaOn(3).Number))
+		fs := f.Kill(3)
+		streamtest.EachFile(t, fs, "js/journal", func(name string, text []byte) {
+			if at := bytes.LastIndex(text, vote); at >= 0 {
+				changeFile(t, fs, name, func(text []byte) []byte { text[at] ^= 1; return text })
+			}
+		})
+		f.Start(13, fs)
+		f.Restart(13)
+		if node := f.All()[13].Engine.Self().Node; node != 13 {
+			t.Fatalf("the server has taken another number, %d", node)
+		}
+		f.awaitRepair(13, true)
+	})
 }

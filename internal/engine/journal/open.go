@@ -374,6 +374,9 @@ func (r *reader) record(rec record, at int64, body []byte) error {
 	switch rec.kind {
 	default:
 		where := place{r.file.number, uint32(at), rec.size}
+		if rec.index == 0 { // JoinEmpty has written it: what was lost before no longer matters
+			r.table.group(rec.group).lost = 0
+		}
 		if !r.table.add(rec, where) && len(r.report.Damage) == 0 {
 			// It began in a file that no group needs.
 			if rec.flags&flagMore == 0 {
