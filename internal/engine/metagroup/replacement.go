@@ -67,6 +67,9 @@ func (ls *Losses) MissingReplicas(unopened func(*meta.Assignment) bool) string {
 	if slices.ContainsFunc(replaced, votes) {
 		return "a removed server with this name still has a vote in the meta group. Stop no other server until it has been replaced"
 	}
+	if len(members.Voters) < 3 && !votes(g.net.Self) && len(g.net.Others()) >= 2 || replaced != nil && len(members.Outgoing) > 0 {
+		return "this server does not vote in the meta group yet, which needs three votes. Stop no other server"
+	}
 	for _, s := range streams {
 		growing := s.Move != nil && len(s.Move.From) < 3 && len(s.Replicas) >= 3 // its new replicas may not vote yet
 		if s.InitialVoters != nil && s.Aside == "" && s.ReplicaOn(g.net.Self) != nil && (growing || unopened(s)) {

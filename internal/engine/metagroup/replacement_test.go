@@ -26,7 +26,9 @@ func TestDisksAreReplacedInTurn(t *testing.T) {
 					f.Until("$JS.API.STREAM.CREATE.S", `{"name":"S","subjects":["s"],"num_replicas":3}`, `"did_create":true`)
 					f.Expect("s", "message", `"seq":1`)
 				}
-				time.Sleep(2 * time.Second)
+				for self := range f.All() {
+					mustBeHealthy(f, self)
+				}
 				for old := consensus.Node(1); old <= 3; old++ {
 					f.Kill(old)
 					f.Start(old+10, disk.NewMem())
