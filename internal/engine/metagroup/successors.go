@@ -158,7 +158,7 @@ func (g *Group) successorOf(removed consensus.Node) consensus.Node {
 }
 
 // passToSuccessors returns the next revision of a stream, in which successors have the replicas of removed servers. If one
-// of those has no successor, the servers are chosen anew.
+// of those has no successor, the stream is placed again.
 func (pl *Placer) passToSuccessors(old *meta.Assignment) (*meta.Assignment, *jsapi.Error) {
 	lost, next := pl.removedServers(old), *old
 	next.Revision, next.Replicas, next.Leaving = old.Revision+1, slices.Clone(old.Replicas), slices.Clone(old.Leaving)
