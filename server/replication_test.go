@@ -195,3 +195,18 @@ func TestReplicationCopiedFolder(t *testing.T) {
 		t.Errorf("reported %q and %q", a.events(), b.events())
 	}
 }
+
+// TestReplicationOriginalKeepsItsPlace: a third server ignores a copy for as long as the original runs.
+func TestReplicationOriginalKeepsItsPlace(t *testing.T) {
+	n := form(t, 3, nil)
+	list := replicas(t, n[:2])
+	third, original, clone := list[0], list[1], replicate(n[2], 2)
+	testkit.Eventually(t, "the copy sends a frame", func() bool { return clone.net.Send(1, 0, []byte("copy")) })
+	n[0].Log.Wait(t, "has a copy of another server's streams")
+	original.net.Send(1, 0, []byte("original"))
+	third.net.Send(2, 0, []byte("answer"))
+	testkit.Eventually(t, "the original is heard and answered", func() bool { return len(original.got(1)) == 1 && len(third.got(2)) > 0 })
+	if got := third.got(2); string(got[0]) != "original" || len(third.events()) != 1 {
+		t.Errorf("received %q, and reported %q", got, third.events())
+	}
+}

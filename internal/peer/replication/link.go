@@ -46,6 +46,7 @@ type Link struct {
 	busy     atomic.Bool           // the reader is in Options.Receive
 	gone     atomic.Bool           // the other server is: see Net.Gone
 
+	shadowed  atomic.Bool // another server has the same number, so the frames of this one are dropped
 	oversized atomic.Bool // a frame above FrameMax has been logged
 
 	parts parts // for the reader

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"dunlin/internal/base/raftid"
 	"dunlin/internal/base/task"
 	"dunlin/internal/peer/conn"
 	"dunlin/internal/proto/sysapi"
@@ -39,6 +40,24 @@ type Hello struct {
 	MemoryCapacity int64 `json:"memory_capacity,omitempty"`
 
 	Level int `json:"level,omitempty"` // the newest kind of decisions about streams that it understands
+
+	// Runs are its latest starts, with how far its disk got. Outdated means that it knows that its disk has lost some of that.
+	Runs     []raftid.Run `json:"runs,omitempty"`
+	Outdated bool         `json:"outdated,omitempty"`
+	// Started is when its Net began, in ns since 1970. The Net sets it.
+	Started int64 `json:"started,omitempty"`
+}
+
+// precedes reports whether a server keeps its number when another one, with a copy of its directory, claims that too.
+// All servers come to the same result, so that the two cannot both vote.
+func (h *Hello) precedes(other *Hello) bool {
+	switch {
+	case h.ID == other.ID:
+		return false
+	case h.Outdated != other.Outdated:
+		return other.Outdated
+	}
+	return h.Started < other.Started
 }
 
 const (
@@ -174,6 +193,7 @@ func (n *Net) greet(ctx context.Context) {
 		case <-n.fresh:
 		}
 		self := n.o.Self()
+		self.Started = n.begun.UnixNano()
 		n.self.Store(self.Node)
 		body, err := json.Marshal(self)
 		if err != nil {
@@ -219,13 +239,17 @@ func (n *Net) review(w *watcher) {
 	if maps.Equal(before, up) {
 		return
 	}
-	n.up.Store(&up)
+	stayed := maps.Clone(up) // a server that has restarted gets no frames before Down has been called
+	maps.DeleteFunc(stayed, func(node uint64, l *Link) bool {
+		return before[node] != nil && before[node].hello.Load().Start != l.hello.Load().Start
+	})
+	n.up.Store(&stayed)
 	for _, node := range slices.Sorted(maps.Keys(before)) {
-		was := before[node].hello.Load()
-		if is := up[node]; is == nil || is.hello.Load().Start != was.Start {
-			n.o.Down(*was)
+		if stayed[node] == nil {
+			n.o.Down(*before[node].hello.Load())
 		}
 	}
+	n.up.Store(&up)
 	for _, node := range slices.Sorted(maps.Keys(up)) {
 		if up[node] != before[node] {
 			n.o.Up(*up[node].hello.Load())
@@ -240,8 +264,8 @@ func (n *Net) present(w *watcher, before map[uint64]*Link) map[uint64]*Link {
 		w.lenient = now + int64(silentMax)
 	}
 	w.last = now
-	up, self := map[uint64]*Link{}, n.self.Load()
-	for _, l := range n.open() {
+	up, self, links := map[uint64]*Link{}, n.self.Load(), n.open()
+	for _, l := range links {
 		if l.quiet(now) > l.patience*brokenAfter && now > w.lenient {
 			l.conn.Close(sysapi.StaleConnection)
 		}
@@ -252,8 +276,13 @@ func (n *Net) present(w *watcher, before map[uint64]*Link) map[uint64]*Link {
 		if other := up[h.Node]; h.Node == self || other != nil && other.hello.Load().ID != h.ID && now-l.opened > 2*int64(silentMax) {
 			n.reportCopy(w, h)
 		}
-		if h.Node != self {
-			up[h.Node] = l // after a restart, the old connection may still exist
+		if other := up[h.Node]; h.Node != self && (other == nil || !other.hello.Load().precedes(h)) {
+			up[h.Node] = l // after a reconnect, the old connection may still exist
+		}
+	}
+	for _, l := range links {
+		if h := l.hello.Load(); h != nil {
+			l.shadowed.Store(h.Node == self || up[h.Node] != nil && up[h.Node].hello.Load().ID != h.ID)
 		}
 	}
 	for node, l := range before {

@@ -43,7 +43,7 @@ func (l *Link) Receive(kind string, body []byte) error {
 // deliver passes on a whole frame. Without a Hello its sender is unknown, and it is dropped.
 func (l *Link) deliver(frame []byte) {
 	h := l.hello.Load()
-	if h == nil {
+	if h == nil || l.shadowed.Load() {
 		return
 	}
 	l.busy.Store(true)
@@ -63,6 +63,9 @@ func (l *Link) meet(body []byte) error {
 	before := l.hello.Load()
 	if h.Node == 0 || before != nil && (h.Node != before.Node || h.Start != before.Start) {
 		return errors.New("a hello has no number, or not the former one")
+	}
+	if other := (*l.net.up.Load())[h.Node]; before == nil && other != nil && !other.ended() {
+		l.shadowed.Store(other.hello.Load().precedes(h))
 	}
 	l.hello.Store(h)
 	if before == nil {
