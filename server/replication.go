@@ -48,7 +48,7 @@ func (s *streams) members(o *Options) *jetstream.Members {
 					list = append(list, jetstream.Peer{
 						Node: consensus.Node(h.Node), ID: h.ID, Name: h.Name, Cluster: h.Cluster, Tags: h.Tags,
 						Meta: journal.ID(h.Meta), Version: h.Level, Free: h.Free, FreeMemory: h.FreeMemory, Streams: h.Streams, Leaving: h.Leaving,
-						Capacity: h.Capacity, MemoryCapacity: h.MemoryCapacity, Unfit: h.Unfit, WriteTime: h.WriteTime,
+						Capacity: h.Capacity, MemoryCapacity: h.MemoryCapacity, Unfit: h.Unfit, WriteTime: h.WriteTime, Runs: h.Runs, Outdated: h.Outdated,
 					})
 				}
 			}
@@ -107,6 +107,7 @@ func (s *streams) replicate(e *jetstream.Engine) {
 		p := e.Self()
 		h.Meta, h.Level, h.Free, h.FreeMemory, h.Streams = uint64(p.Meta), p.Version, p.Free, p.FreeMemory, p.Streams
 		h.Capacity, h.MemoryCapacity, h.Unfit, h.WriteTime = p.Capacity, p.MemoryCapacity, p.Unfit, p.WriteTime
+		h.Runs, h.Outdated = p.Runs, p.Outdated
 	}
 	n := s.newReplication(uint64(e.Self().Node), about, replication.Options{
 		Receive: func(from uint64, frame []byte) {

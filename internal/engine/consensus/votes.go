@@ -72,6 +72,13 @@ func (v *Votes) Of(id journal.ID, by Node) (Vote, bool) {
 	return Vote{}, false
 }
 
+// Index is the position of the last synced vote in their log.
+func (v *Votes) Index() uint64 {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return v.applied
+}
+
 // former is the initial vote of a replica that had another number when its group lost most others: it votes for nobody,
 // in a term that invalidates what was decided before.
 func (v *Votes) former(id journal.ID, saved *Saved) (Vote, bool) {

@@ -30,7 +30,11 @@ func (e *Engine) joinCluster(r recovery, report *journal.Report) error {
 	if err != nil {
 		return err
 	}
-	n := peerrpc.New(peerrpc.Options{Members: e.o.Members, Self: m.Node(), Name: e.o.Server, Journal: e.journal, Votes: votes, Tasks: e.tasks, Log: e.log, NameOf: m.NameOf, Forgotten: m.Renew, UnappliedMax: e.o.UnappliedMax})
+	members, err := m.Witness.Open(e.o.Members, report.Progress, votes)
+	if err != nil {
+		return err
+	}
+	n := peerrpc.New(peerrpc.Options{Members: members, Self: m.Node(), Name: e.o.Server, Journal: e.journal, Votes: votes, Tasks: e.tasks, Log: e.log, NameOf: m.NameOf, Forgotten: m.Renew, UnappliedMax: e.o.UnappliedMax})
 	e.member = m
 	e.env.Join(n, m)
 	e.api.Join(m)
@@ -58,14 +62,15 @@ func (e *Engine) restart() {
 func (e *Engine) Receive(frame []byte) error { return e.env.Net.Receive(frame) }
 
 // Up reports that another server is up.
-func (e *Engine) Up(node consensus.Node) { e.env.Net.Up(node) }
+func (e *Engine) Up(node consensus.Node) { e.member.Witness.Up(node) }
 
 // Down reports that another server is down.
-func (e *Engine) Down(node consensus.Node) { e.env.Net.Down(node) }
+func (e *Engine) Down(node consensus.Node) { e.member.Witness.Down(node) }
 
 // Self describes this server to the others.
 func (e *Engine) Self() peerrpc.Peer {
 	p := e.member.Describe()
+	e.member.Witness.Describe(&p)
 	p.Unfit, p.WriteTime = e.Unfit() != nil, e.journal.WriteTime()
 	p.Streams = e.env.Count()
 	p.Capacity, p.MemoryCapacity = e.env.Quota.Capacity(jsapi.FileStorage), e.env.Quota.Capacity(jsapi.MemoryStorage)

@@ -85,6 +85,9 @@ func (e *Engine) ClusterHealth(metaOnly bool) *sysapi.HealthFault {
 	if e.member.WasRemoved() {
 		return fault("this server was removed from the cluster; start it with an empty store_dir")
 	}
+	if why := e.member.Witness.Fault(); why != "" {
+		return fault("%s", why)
+	}
 	g := e.member.Group()
 	if g == nil || g.Log().Leader() == 0 {
 		return fault("JetStream has not established contact with a meta leader")

@@ -38,6 +38,7 @@ func (j *Journal) sync(ctx context.Context) error {
 	}
 	w.synced, w.since, w.head = w.at, time.Time{}, w.batch.head
 	w.kept, w.keptAt = w.kept[:0], w.at
+	j.progress.synced.Store(progressAt(w.file, w.at))
 	return nil
 }
 

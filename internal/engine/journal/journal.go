@@ -119,6 +119,7 @@ type Journal struct {
 	queue queue
 	wake  chan struct{} // has one place; filled when the writer is idle
 
+	progress  Progress
 	syncs     atomic.Int64
 	syncTime  atomic.Int64
 	stopwatch stopwatch

@@ -65,6 +65,8 @@ type Report struct {
 	Torn bool
 	// Warnings are signs of a failing disk that have not caused any loss yet.
 	Warnings []string
+	// Progress stays up to date while the journal is open.
+	Progress *Progress
 }
 
 // Open opens or creates the journal of a folder, and locks the folder until Close has returned.
@@ -88,7 +90,7 @@ func Open(o Options) (*Journal, *Report, error) {
 	j.table.groups, j.table.older = map[ID]*entries{}, o.Older
 	j.queue.groups = map[ID]*Group{}
 	j.queue.room.L, j.stopwatch.zero = &j.queue.mu, time.Now()
-	report := &Report{}
+	report := &Report{Progress: &j.progress}
 	err = j.recover(report)
 	if err == nil {
 		err = j.resize()
@@ -246,7 +248,7 @@ func (j *Journal) beginFile(report *Report) (unread []Damage, err error) {
 		if err != nil {
 			return nil, err
 		}
-		number, report.Torn = old.number+1, t.torn
+		number, report.Torn, j.progress.Opened = old.number+1, t.torn, progressAt(old, t.end)
 	}
 	w.head, w.before = t.free, t.before
 	err = j.moveTail(&window{file: old}, t, number, nil)
@@ -260,6 +262,7 @@ func (j *Journal) beginFile(report *Report) (unread []Damage, err error) {
 		return nil, err
 	}
 	w.head, w.synced, w.since, w.told, w.keptAt = t.head, w.at, time.Time{}, w.at == dataStart, w.at
+	j.progress.synced.Store(progressAt(w.file, w.at))
 	j.table.files = append(j.table.files, w.file)
 	if old != nil && !old.failing {
 		err = old.shorten(t.synced)

@@ -57,6 +57,8 @@ type Options struct {
 // rescue.
 type Member struct {
 	Options
+	Witness Witness
+
 	net       *peerrpc.Network
 	stored    *identity             // as it was read at the start
 	givenNode consensus.Node        // in tests
@@ -77,6 +79,7 @@ type Member struct {
 // Open reads the identity of this server, or creates one.
 func Open(o Options, members *peerrpc.Members) (m *Member, err error) {
 	m = &Member{Options: o, givenNode: members.Node, warned: map[consensus.Node]bool{}}
+	m.Witness.m = m
 	id := &identity{Node: members.Node, Meta: fixedGroup, InitialVoters: members.InitialVoters, fixed: true}
 	if members.InitialVoters == nil {
 		if id, err = m.loadIdentity(members.Node); err != nil {
@@ -100,6 +103,7 @@ func (m *Member) Start(n *peerrpc.Network) error {
 	peerrpc.Serve(n, "bring", m.answerImport)
 	peerrpc.Serve(n, "leaderless", m.answerLeaderless)
 	peerrpc.Serve(n, "rescue", m.answerRescue)
+	m.Witness.start()
 	if m.stored.Meta != 0 {
 		return m.joinGroup(m.stored)
 	}

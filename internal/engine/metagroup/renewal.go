@@ -24,6 +24,7 @@ type Renewal struct {
 	// Expect is how many servers the configuration names. If it is nil, another server is known to lead the meta group.
 	Expect func() int
 	done   bool
+	copied bool // the directory is a copy, and the numbers in it stay with the original
 }
 
 // Renew takes a new number, once. It has to return before the evidence is removed. It returns why if the other servers
@@ -43,6 +44,8 @@ func (r *Renewal) Renew(why error) error {
 		if err := r.SetAside(identityFile); err != nil {
 			return err
 		}
+	case r.copied:
+		id.Former = nil
 	default:
 		id.Former = append(id.Former, id.Node)
 	}
@@ -181,14 +184,16 @@ func (o *Options) readState() (*savedState, error) {
 }
 
 // Renew gives a running server a new number, and has it restarted.
-func (m *Member) Renew(why error) {
+func (m *Member) Renew(why error) { m.renew(why, false) }
+
+func (m *Member) renew(why error, copied bool) {
 	if m.stored.fixed || m.renewing.Swap(true) {
 		return
 	}
 	m.Tasks.Go("renew", func(context.Context) {
 		m.joining.Lock()
 		defer m.joining.Unlock()
-		if err := (&Renewal{Options: m.Options, Node: m.givenNode}).Renew(why); err != nil {
+		if err := (&Renewal{Options: m.Options, Node: m.givenNode, copied: copied}).Renew(why); err != nil {
 			m.Log.Error(fmt.Sprintf("%v, and this server cannot rejoin the cluster yet: %v", why, err))
 			m.renewing.Store(false)
 			return

@@ -28,6 +28,9 @@ var (
 // so would the old group if it came back, because its number is larger. Streams that have lost their majority continue
 // once the lost servers are removed: see Losses.WithoutLost.
 func (g *Group) Rescue(ctx context.Context, quorum int) (needed int, err error) {
+	if g.member.Witness.outdated.Load() {
+		return 0, errOutdated
+	}
 	voters := g.log.Status().Members.Voters
 	needed = len(voters)/2 + 1
 	here := slices.DeleteFunc(g.member.liveServers(), func(p peerrpc.Peer) bool { return p.Meta != g.ID })

@@ -3,6 +3,7 @@ package peerrpc
 import (
 	"time"
 
+	"dunlin/internal/base/raftid"
 	"dunlin/internal/core/account"
 	"dunlin/internal/engine/consensus"
 	"dunlin/internal/engine/journal"
@@ -49,6 +50,11 @@ type Peer struct {
 	Version int        // the latest meta.Version that it supports
 	Streams int        // how many streams it has
 	Leaving bool       // it is shutting down, and no longer leads anything
+
+	// Runs are its latest starts, with how far its disk got; earlier versions report none. Outdated means that it knows
+	// that its disk has lost some of that.
+	Runs     []raftid.Run
+	Outdated bool
 
 	// Unfit means that its disk cannot store messages now. WriteTime is that of its journal; earlier versions report 0.
 	Unfit     bool
