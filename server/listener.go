@@ -74,7 +74,7 @@ func (l *listener) compilePolicy(r *rules, block string, t *TLS, auth *authn.Con
 // bind opens the port. A port of -1 lets the system choose. Clients wait until accept is called.
 func (l *listener) bind(host string, port int) error {
 	addr := net.JoinHostPort(host, strconv.Itoa(max(port, 0)))
-	socket, err := netx.Listen(addr)
+	socket, err := netx.Listen(l.group.Context(), addr)
 	if err != nil {
 		return fmt.Errorf(l.texts.bindFailed, addr, err)
 	}

@@ -15,6 +15,7 @@ import (
 	"dunlin/internal/base/task"
 	"dunlin/internal/core/account"
 	"dunlin/internal/engine/callout"
+	"dunlin/internal/engine/jetstream"
 	"dunlin/internal/engine/local"
 	"dunlin/internal/engine/ocsp"
 	"dunlin/internal/engine/oidc"
@@ -88,7 +89,8 @@ type env struct {
 	log         *slog.Logger
 	group       *task.Group
 	opts        atomic.Pointer[Options]
-	infoChanged func() // rebuilds the INFO for clients
+	infoChanged func()                   // rebuilds the INFO for clients
+	simulation  func(*jetstream.Options) // nil in a real server
 
 	life  sync.Mutex
 	phase phase

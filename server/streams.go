@@ -62,7 +62,11 @@ func (s *streams) startStreams(opts *Options) error {
 		s.log.Warn(why)
 		return nil
 	}
-	e, err := jetstream.Open(s.streamOptions(opts, filepath.Join(dir, "streams")))
+	o := s.streamOptions(opts, filepath.Join(dir, "streams"))
+	if s.simulation != nil {
+		s.simulation(&o)
+	}
+	e, err := jetstream.Open(o)
 	if err != nil {
 		return fmt.Errorf("streams: %w", err)
 	}

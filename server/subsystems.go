@@ -25,7 +25,7 @@ func (s *Server) subsystems() []subsystem {
 	ws, routes := &s.webSocket, clusterSubsystem{&s.env, s.cluster, s.gateways, &s.tenants}
 	gateways, leaves := gatewaySubsystem{&s.env, s.gateways}, leafSubsystem{&s.env, &s.tenants.servers}
 	return slices.DeleteFunc([]subsystem{
-		{start: s.idle.startParker, stop: s.idle.stopParker},
+		{off: s.simulation != nil, start: s.idle.startParker, stop: s.idle.stopParker},
 		{warn: s.warnOCSP, start: s.startOCSP, stop: s.ocsp.Stop, report: s.status.ReportOCSP},
 		{compile: s.dashboard.compile, start: s.startMonitoring, reload: reloadProfiling, stop: s.web.stop, report: reportMonitoring},
 		{start: s.nats.pickPort, stop: s.nats.close},

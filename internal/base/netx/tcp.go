@@ -11,7 +11,10 @@ const noKeepAlive = -1
 
 // Listen listens for TCP connections on an address in the form host:port. Connections that AcceptAll accepts from it
 // have no keepalive, and the congestion control described at Dial.
-func Listen(address string) (net.Listener, error) {
+func Listen(ctx context.Context, address string) (net.Listener, error) {
+	if n := networkOf(ctx); n != nil {
+		return n.Listen(address)
+	}
 	lc := net.ListenConfig{Control: beginUnpaced, KeepAlive: noKeepAlive}
 	return lc.Listen(context.Background(), "tcp", address)
 }
@@ -20,6 +23,9 @@ func Listen(address string) (net.Listener, error) {
 // at the speed that it estimates for the path. If the system uses one of them and both ends are on this machine, the
 // connection gets one without pacing. Connections to other machines use the system's congestion control.
 func Dial(ctx context.Context, address string) (net.Conn, error) {
+	if n := networkOf(ctx); n != nil {
+		return n.Dial(ctx, address)
+	}
 	d := net.Dialer{Control: beginUnpaced, KeepAlive: noKeepAlive}
 	nc, err := d.DialContext(ctx, "tcp", address)
 	if err == nil {

@@ -70,7 +70,7 @@ func TestPacing(t *testing.T) {
 // TestOfListenAndDial: connections within the machine are not paced, whatever the system's default, and have no
 // keepalive.
 func TestOfListenAndDial(t *testing.T) {
-	l, err := Listen("127.0.0.1:0")
+	l, err := Listen(t.Context(), "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -42,7 +42,12 @@ type label struct {
 
 // NewGroup returns the root of a new tree of groups.
 func NewGroup(name string) *Group {
-	return newGroup(name, nil, &tree{}, context.Background())
+	return NewGroupWith(context.Background(), name)
+}
+
+// NewGroupWith is NewGroup for goroutines whose contexts derive from ctx.
+func NewGroupWith(ctx context.Context, name string) *Group {
+	return newGroup(name, nil, &tree{}, ctx)
 }
 
 // Child returns a group below g. It is cancelled and waited for with g, and can also be cancelled and closed alone. A

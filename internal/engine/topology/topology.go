@@ -138,7 +138,7 @@ type Listener struct {
 
 // Open passes the connections at addr to admit, in a goroutine of group. failed is called as by [netx.AcceptAll].
 func (l *Listener) Open(group *task.Group, addr string, admit func(net.Conn), failed func(error, time.Duration)) (net.Addr, error) {
-	socket, err := netx.Listen(addr)
+	socket, err := netx.Listen(group.Context(), addr)
 	if err != nil {
 		return nil, err
 	}

@@ -16,6 +16,9 @@ type slowDisk struct {
 	delay *atomic.Int64
 }
 
+// SlowDisk returns a disk on which a sync of the journal takes as many nanoseconds as delay says.
+func SlowDisk(fs disk.FS, delay *atomic.Int64) disk.FS { return slowDisk{fs, delay} }
+
 func (d slowDisk) Open(name string) (disk.File, error)   { return d.wrap(name, d.FS.Open) }
 func (d slowDisk) Create(name string) (disk.File, error) { return d.wrap(name, d.FS.Create) }
 

@@ -1,0 +1,226 @@
+package clustersim
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/nats-io/nats.go"
+
+	"dunlin/internal/base/disk"
+	"dunlin/internal/proto/jsapi"
+	"dunlin/internal/proto/sysapi"
+)
+
+// repairTime is how long the cluster may take to be healthy again when all faults are over.
+const repairTime = 45 * time.Second
+
+// call calls the API through any server.
+func (w *world) call(name, body string, into any) error {
+	return w.callAs(func(p *process) *nats.Conn { return p.app }, name, body, into)
+}
+
+// callSystem does that in the system account.
+func (w *world) callSystem(name, body string) error {
+	return w.callAs(func(p *process) *nats.Conn { return p.sys }, name, body, new(any))
+}
+
+func (w *world) callAs(client func(*process) *nats.Conn, name, body string, into any) error {
+	p := w.anyProcess()
+	if p == nil {
+		return errDown
+	}
+	response, err := request(w.ctx, client(p), &nats.Msg{Subject: "$JS.API." + name, Data: []byte(body)}, 5*time.Second+10*w.roundTrip)
+	if err == nil {
+		err = decode(response, into)
+	}
+	if err != nil {
+		return fmt.Errorf("%s %s through %s: %w", name, body, p.Name(), err)
+	}
+	return nil
+}
+
+// mustCall repeats a call until it succeeds.
+func (w *world) mustCall(name, body string) {
+	w.until(repairTime, func() error { return w.call(name, body, new(any)) })
+}
+
+// health returns nil if /healthz is 200 on every server.
+func (w *world) health() error {
+	for _, m := range w.machines {
+		p := m.running.Load()
+		response, err := request(w.ctx, p.sys, &nats.Msg{Subject: "$SYS.REQ.SERVER." + p.ID() + ".HEALTHZ"}, 5*time.Second)
+		var health struct{ Data sysapi.Healthz }
+		if err == nil {
+			err = json.Unmarshal(response.Data, &health)
+		}
+		if err != nil || health.Data.Status != sysapi.HealthOK {
+			return fmt.Errorf("%s is not healthy: %s %v", m, health.Data.Error, err)
+		}
+	}
+	return nil
+}
+
+// awaitHealth returns at a moment when all servers are healthy, and the operator knows where the streams are.
+func (w *world) awaitHealth() {
+	w.until(repairTime, func() error {
+		if err := w.health(); err != nil {
+			return err
+		}
+		failed := make(chan error, len(w.streams))
+		for _, s := range w.streams {
+			w.background.Go(func() { failed <- s.inspect() })
+		}
+		var err error
+		for range w.streams {
+			err = cmp.Or(<-failed, err)
+		}
+		return cmp.Or(err, w.health())
+	})
+	var places []string
+	for _, s := range w.streams {
+		places = append(places, fmt.Sprint(s.name, s.hosts))
+	}
+	w.note("healthy: %s", places)
+}
+
+// inspect finds out where the stream is, and checks that it has all its messages.
+func (s *stream) inspect() error {
+	var info jsapi.StreamInfo
+	known := s.ledger.last()
+	if err := s.w.call("STREAM.INFO."+s.name, "", &info); err != nil {
+		return err
+	}
+	if state := info.State; state.LastSeq < known || s.keepsAll() && state.Msgs != state.LastSeq {
+		s.check(fmt.Errorf("it had reached sequence %d, and now has %d messages up to %d", known, state.Msgs, state.LastSeq))
+	}
+	names := []string{info.Cluster.Leader}
+	for _, r := range info.Cluster.Replicas {
+		names = append(names, r.Name)
+	}
+	if s.moving = info.Cluster.Desired != nil; s.moving {
+		for _, r := range info.Cluster.Desired.Replicas {
+			names = append(names, r.Name)
+		}
+	}
+	s.replicas, s.hosts = info.Config.Replicas, nil
+	for _, name := range names {
+		if at := slices.IndexFunc(s.w.machines, func(m *machine) bool { return m.name == name }); at >= 0 && !slices.Contains(s.hosts, s.w.machines[at]) {
+			s.hosts = append(s.hosts, s.w.machines[at])
+		}
+	}
+	if len(s.hosts) == 0 {
+		return fmt.Errorf("stream %s has no server", s.name)
+	}
+	return nil
+}
+
+// awaitMoves waits until each stream is where it should be.
+func (w *world) awaitMoves() {
+	for _, s := range w.streams {
+		w.until(repairTime, func() error {
+			if !s.moving && len(s.hosts) == s.replicas {
+				return nil
+			}
+			return cmp.Or(s.inspect(), fmt.Errorf("stream %s is on %s, and should have %d replicas", s.name, s.hosts, s.replicas))
+		})
+	}
+}
+
+// chooseCommand returns something that operators do to a cluster in use. The cluster may refuse it.
+func (w *world) chooseCommand() func() {
+	s := pick(w.random, w.streams)
+	name, body, system := "STREAM.LEADER.STEPDOWN."+s.name, "", false
+	switch w.random.IntN(7) {
+	case 0:
+		name, body = "STREAM.UPDATE."+s.name, s.configuration(s.replicas, fmt.Sprint("edit ", w.random.Uint32()))
+	case 1, 2:
+		name, body = "STREAM.UPDATE."+s.name, s.configuration(pick(w.random, []int{1, 3, 3, len(w.machines)}), "")
+	case 3:
+		name, body = "STREAM.PEER.EVACUATE."+s.name, fmt.Sprintf(`{"peer":%q}`, pick(w.random, s.hosts))
+	case 4:
+		name, system = "META.LEADER.STEPDOWN", true
+	}
+	w.note("%s %.70s", name, body)
+	return func() {
+		var err error
+		if system {
+			err = w.callSystem(name, body)
+		} else {
+			err = w.call(name, body, new(any))
+		}
+		w.record(fmt.Sprintf("%s: %v", name, err))
+	}
+}
+
+// administer gives a command, and sometimes a second one while the first is being carried out.
+func (w *world) administer() {
+	for range 1 + w.random.IntN(2) {
+		w.burst()
+		w.chooseCommand()()
+	}
+}
+
+// evacuate moves what it can away from a server, which is then restarted so that it takes streams again.
+func (w *world) evacuate() {
+	m := pick(w.random, w.machines)
+	w.note("evacuate %s", m)
+	w.record(fmt.Sprint(w.callSystem("SERVER.EVACUATE", fmt.Sprintf(`{"peer":%q}`, m))))
+	w.awaitHealth()
+	w.restart(m)
+}
+
+// removeServer gives up a server, and later adds a new one with its name.
+func (w *world) removeServer() {
+	m := w.expendable()
+	w.note("%s dies, and is removed", m)
+	w.expectWithout(m, afterFault)
+	m.powerOff()
+	w.wait(w.between(2*time.Second, 5*time.Second))
+	w.remove(m)
+	w.wait(w.between(0, 10*time.Second))
+	m.disk = disk.NewMem()
+	w.start(m)
+}
+
+func (w *world) remove(m *machine) {
+	w.until(repairTime, func() error {
+		err := w.callSystem("SERVER.REMOVE", fmt.Sprintf(`{"peer":%q}`, m))
+		if err != nil && strings.Contains(err.Error(), jsapi.ErrClusterServerNotMember.Description) { // a response was lost
+			return nil
+		}
+		return err
+	})
+}
+
+// rescue loses two of three disks at a moment when the third has everything.
+func (w *world) rescue() {
+	w.awaitMoves()
+	var lost []*machine
+	for _, m := range w.machines {
+		if w.isExpendable(m) && len(lost) < 2 {
+			lost = append(lost, m)
+		}
+	}
+	if len(w.machines) > 3 || len(lost) < 2 {
+		return
+	}
+	w.note("the disks of %s are lost", lost)
+	w.expectNothing()
+	w.idle.Store(true)
+	w.wait(15 * time.Second)
+	for _, m := range lost {
+		m.powerOff()
+		m.disk = disk.NewMem()
+	}
+	w.wait(5 * time.Second)
+	w.until(repairTime, func() error { return w.callSystem("META.RESCUE", `{"quorum_needed":1}`) })
+	w.idle.Store(false)
+	for _, m := range lost {
+		w.remove(m)
+	}
+	w.start(lost...)
+}
