@@ -44,6 +44,7 @@ type Import struct {
 	Group   raftid.Group  `json:"group,omitempty"` // 0 for the streams of a standalone server
 	Servers []*Server     `json:"servers,omitempty"`
 	Removed []raftid.Node `json:"removed,omitempty"`
+	Former  []*Server     `json:"former,omitempty"` // see State.Former
 	Streams []*Assignment `json:"streams,omitempty"`
 	// Complete means that all streams of Group have been sent. Joined lists the groups that had joined it before.
 	Complete bool           `json:"complete,omitempty"`
@@ -52,7 +53,8 @@ type Import struct {
 
 // Valid reports whether an import from another server is well-formed.
 func (im *Import) Valid() bool {
-	return im != nil && im.Group != 0 && !slices.Contains(im.Servers, nil) && !slices.ContainsFunc(im.Streams, func(a *Assignment) bool { return a == nil || a.Config == nil })
+	return im != nil && im.Group != 0 && !slices.Contains(im.Servers, nil) && !slices.Contains(im.Former, nil) &&
+		!slices.ContainsFunc(im.Streams, func(a *Assignment) bool { return a == nil || a.Config == nil })
 }
 
 type Settled struct {

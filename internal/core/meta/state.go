@@ -204,6 +204,11 @@ func (st *State) importStreams(im *Import) (touched []raftid.Group) {
 			st.Servers[s.Node] = s
 		}
 	}
+	for _, s := range im.Former {
+		if !st.Removed[s.Node] {
+			st.Former = append(st.Former, s)
+		}
+	}
 	for _, n := range im.Removed {
 		st.Removed[n] = true
 	}

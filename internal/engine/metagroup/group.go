@@ -259,6 +259,8 @@ func (g *Group) maintain(ctx context.Context) {
 			case g.IsRemoved(p.Node):
 				if g.IsLeader() {
 					g.net.SendJSON(p.Node, peerrpc.FrameInvite, &invitation{From: g.net.Self, Group: g.ID, InitialVoters: g.initialVoters, Removed: true, Replaced: g.wasReplaced(p), Lost: g.Losses.rescuedFrom(p.Node)})
+				} else if p.Meta != 0 && !g.net.HasLeader(g.log, nil) { // removed servers may be a majority of what a stream once had
+					g.net.SendJSON(p.Node, peerrpc.FrameInvite, &invitation{From: g.net.Self, Group: g.ID, InitialVoters: g.initialVoters, Lost: g.Losses.rescuedFrom(p.Node)})
 				}
 			case p.Meta == 0 && (g.IsLeader() || slices.Contains(g.initialVoters, p.Node)):
 				g.net.SendJSON(p.Node, peerrpc.FrameInvite, &invitation{From: g.net.Self, Group: g.ID, InitialVoters: g.initialVoters})

@@ -103,6 +103,7 @@ func (m *Member) Start(n *peerrpc.Network) error {
 	peerrpc.Serve(n, "bring", m.answerImport)
 	peerrpc.Serve(n, "leaderless", m.answerLeaderless)
 	peerrpc.Serve(n, "rescue", m.answerRescue)
+	peerrpc.Serve(n, "unrelated", m.answerUnrelated)
 	m.Witness.start()
 	if m.stored.Meta != 0 {
 		return m.joinGroup(m.stored)
@@ -203,6 +204,7 @@ func (m *Member) joinGroup(id *identity) error {
 	g.tasks.Go("reconcile", g.reconcile)
 	g.tasks.Go("membership", g.maintain)
 	g.tasks.Go("merging", g.merger.run)
+	g.tasks.Go("survivor", survivor{g}.run)
 	g.tasks.Go("replica counts", g.Placer.maintain)
 	m.Host.Joined(g, g.tasks)
 	return nil

@@ -178,7 +178,7 @@ func (mg *merger) export() (batches []*meta.Import) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	st := &g.state
-	batch, bytes := &meta.Import{Group: g.ID, Servers: slices.Collect(maps.Values(st.Servers)), Removed: slices.Collect(maps.Keys(st.Removed))}, 0
+	batch, bytes := &meta.Import{Group: g.ID, Servers: slices.Collect(maps.Values(st.Servers)), Removed: slices.Collect(maps.Keys(st.Removed)), Former: st.Former}, 0
 	for _, a := range slices.SortedFunc(maps.Values(st.Streams), func(a, b *meta.Assignment) int {
 		return cmp.Or(oneIf(a.Aside != "")-oneIf(b.Aside != ""), cmp.Compare(a.ID, b.ID))
 	}) {

@@ -97,7 +97,8 @@ func (ls *Losses) awaitsReplacement(s *meta.Assignment, namesakes []consensus.No
 	affected := slices.ContainsFunc(had, func(c meta.ReplicaRef) bool {
 		return slices.Contains(namesakes, c.Server) || (takesOver || fragile) && ls.g.IsRemoved(c.Server)
 	})
-	return affected && left > 0
+	rescued := namesakes != nil && s.Rescue != nil && len(s.Replicas) < s.Config.Replicas
+	return (affected || rescued) && left > 0
 }
 
 // streamNames lists some of the streams that match; "" if none does.

@@ -28,6 +28,11 @@ var (
 // so would the old group if it came back, because its number is larger. Streams that have lost their majority continue
 // once the lost servers are removed: see Losses.WithoutLost.
 func (g *Group) Rescue(ctx context.Context, quorum int) (needed int, err error) {
+	return g.rescue(ctx, quorum, nil)
+}
+
+// rescue is Rescue, and also removes the lost servers if it is given any. All others then have to answer.
+func (g *Group) rescue(ctx context.Context, quorum int, lost []consensus.Node) (needed int, err error) {
 	if g.member.Witness.outdated.Load() {
 		return 0, errOutdated
 	}
@@ -44,7 +49,7 @@ func (g *Group) Rescue(ctx context.Context, quorum int) (needed int, err error) 
 		}
 	}
 	switch {
-	case quorum > needed:
+	case quorum > needed && lost == nil:
 		return 0, errQuorum
 	case slices.ContainsFunc(g.net.Peers(), func(p peerrpc.Peer) bool { return p.Meta != 0 && p.Meta < g.ID && g.Server(p.Node) != nil }):
 		return needed, nil // another server was faster, and will invite this one
@@ -70,13 +75,13 @@ func (g *Group) Rescue(ctx context.Context, quorum int) (needed int, err error) 
 		reachable += oneIf(seen[n])
 	}
 	switch {
-	case reachable >= needed:
+	case reachable >= needed, slices.ContainsFunc(lost, func(n consensus.Node) bool { return seen[n] }):
 		return 0, errEnough
 	case answers < quorum:
 		return 0, fmt.Errorf("%d servers were to go on, and %d can be reached", quorum, answers)
 	case first != g.net.Self:
 		err = fmt.Errorf("server %s, which knows most, does not answer; try again", g.net.ServerName(first))
-		peerrpc.Ask(ctx, g.net, []consensus.Node{first}, rescueRequest{g.ID, true}, func(_ consensus.Node, resp *rescueResponse) bool {
+		peerrpc.Ask(ctx, g.net, []consensus.Node{first}, rescueRequest{g.ID, true, lost}, func(_ consensus.Node, resp *rescueResponse) bool {
 			err = nil
 			if resp.Refused != "" {
 				err = errors.New(resp.Refused)
@@ -85,13 +90,15 @@ func (g *Group) Rescue(ctx context.Context, quorum int) (needed int, err error) 
 		})
 		return needed, err // it will invite this one
 	}
-	return needed, g.startRescueGroup()
+	return needed, g.startRescueGroup(lost)
 }
 
 // rescueRequest asks a server how far its log of a group goes.
 type rescueRequest struct {
 	Group journal.ID `json:"rescue"`
 	Begin bool       `json:"begin,omitempty"` // start the new group instead, because this server's log is the longest
+	// Lost are servers that the new group removes.
+	Lost []consensus.Node `json:"lost,omitempty"`
 }
 
 type rescueResponse struct {
@@ -107,7 +114,7 @@ func (m *Member) answerRescue(_ consensus.Node, q *rescueRequest) (r rescueRespo
 	case !q.Begin:
 		r.Last, r.Sees = new(g.log.Last()), m.net.Others()
 	default:
-		if err := g.startRescueGroup(); err != nil {
+		if err := g.startRescueGroup(q.Lost); err != nil {
 			r.Refused = err.Error()
 		}
 	}
@@ -116,7 +123,7 @@ func (m *Member) answerRescue(_ consensus.Node, q *rescueRequest) (r rescueRespo
 
 // startRescueGroup makes this server start a group that continues where the last one ended. After a crash, either the
 // old or the new group exists: see finishRescue.
-func (g *Group) startRescueGroup() error {
+func (g *Group) startRescueGroup(lost []consensus.Node) error {
 	m := g.member
 	m.joining.Lock()
 	defer m.joining.Unlock()
@@ -125,7 +132,7 @@ func (g *Group) startRescueGroup() error {
 	if m.Group() != g {
 		return nil // another server was faster
 	}
-	saved, err := g.rescueState()
+	saved, err := g.rescueState(lost)
 	if err != nil {
 		return err
 	}
@@ -136,7 +143,16 @@ func (g *Group) startRescueGroup() error {
 	if err != nil {
 		return err
 	}
-	m.Log.Warn("Continuing without the lost servers. Remove each of them with nats server cluster peer-remove")
+	if lost == nil {
+		m.Log.Warn("Continuing without the lost servers. Remove each of them with nats server cluster peer-remove")
+	} else {
+		var names []string
+		for _, node := range lost {
+			names = append(names, g.net.ServerName(node))
+		}
+		m.Log.Error(fmt.Sprintf("Servers %s have returned without their data and begun a new cluster. The streams continue with what the other servers have: "+
+			"messages that only the lost disks had are missing, even if they were acknowledged", abbreviate(names)))
+	}
 	if err := m.joinGroup((&identity{Node: g.net.Self, Meta: g.ID, Left: g.formerGroups}).afterRescue(saved)); err != nil {
 		return err
 	}
@@ -146,7 +162,7 @@ func (g *Group) startRescueGroup() error {
 
 // rescueState is the metadata for a group that continues without a majority. It includes all commands that this server
 // has, because some of them may have been committed without this server knowing.
-func (g *Group) rescueState() (*savedState, error) {
+func (g *Group) rescueState(lost []consensus.Node) (*savedState, error) {
 	g.mu.Lock()
 	old, err := g.snapshot()
 	g.mu.Unlock()
@@ -172,6 +188,9 @@ func (g *Group) rescueState() (*savedState, error) {
 		return nil, errMerging
 	}
 	st.Version, st.Rescued = meta.Version, append(st.Rescued, g.ID)
+	for _, node := range lost {
+		_, _ = st.Apply(at, &meta.Command{Remove: node}) // only a merge could refuse it
+	}
 	text, err := json.Marshal(&st)
 	return &savedState{
 		Group: groupIDBelow(g.ID), At: journal.Position{Index: at + 1, Term: 1}, Members: &consensus.Members{Voters: []consensus.Node{g.net.Self}},

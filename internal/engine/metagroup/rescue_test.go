@@ -275,36 +275,35 @@ func awaitMetaLeader(f *streamtest.Cluster) {
 	f.T.Fatal("the servers do not form one meta group")
 }
 
-// TestRescueBesideEmptyServers: two of three servers have lost their disks, and start before or after the third one.
+// TestRescueBesideEmptyServers: two of three servers have lost their disks, and start after the third one. They wait.
 func TestRescueBesideEmptyServers(t *testing.T) {
-	for name, order := range map[string][]consensus.Node{"before": {11, 12, 3}, "after": {3, 11, 12}} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				f := startServers(t, 3)
-				f.Create(`{"name":"S","subjects":["s"],"num_replicas":3}`)
-				publishSeq(f, 1)
+	synctest.Test(t, func(t *testing.T) {
+		f := startServers(t, 3)
+		f.Create(`{"name":"S","subjects":["s"],"num_replicas":3}`)
+		publishSeq(f, 1)
+		time.Sleep(time.Second)
+		f.Kill(1)
+		f.Kill(2)
+		f.Restart(3)
+		f.Start(11, disk.NewMem())
+		f.Start(12, disk.NewMem())
+		time.Sleep(time.Minute)
+		if f.All()[11].Engine.MetaGroup() != nil {
+			t.Fatal("the empty servers have begun a cluster")
+		}
+		expectSystem(f.Subset(3), "META.RESCUE", `{"quorum_needed":1}`, `"new_quorum":1`)
+		time.Sleep(15 * time.Second)
+		for _, lost := range []consensus.Node{1, 2} {
+			request := fmt.Sprintf(`{"peer_id":%q}`, peerrpc.PeerID(lost))
+			for try := 0; !f.All()[3].Engine.MetaGroup().IsRemoved(lost) && try < 2; try++ { // the second one confirms
+				f.MetaLeader().SystemRequest("SERVER.REMOVE", request)
 				time.Sleep(time.Second)
-				disks := map[consensus.Node]*disk.Mem{3: f.Kill(3), 11: disk.NewMem(), 12: disk.NewMem()}
-				f.KillAll()
-				for _, self := range order {
-					f.Start(self, disks[self])
-					time.Sleep(10 * time.Second)
-				}
-				expectSystem(f.Subset(3), "META.RESCUE", `{"quorum_needed":1}`, `"new_quorum":1`)
-				time.Sleep(15 * time.Second)
-				for _, lost := range []consensus.Node{1, 2} {
-					request := fmt.Sprintf(`{"peer_id":%q}`, peerrpc.PeerID(lost))
-					for try := 0; !f.All()[3].Engine.MetaGroup().IsRemoved(lost) && try < 2; try++ { // the second one confirms
-						f.MetaLeader().SystemRequest("SERVER.REMOVE", request)
-						time.Sleep(time.Second)
-					}
-				}
-				for _, self := range order {
-					mustBeHealthy(f, self)
-				}
-				publishSeq(f, 2)
-				f.AwaitReplicas("S", 2, "S1", "S2", "S3")
-			})
-		})
-	}
+			}
+		}
+		for self := range f.All() {
+			mustBeHealthy(f, self)
+		}
+		publishSeq(f, 2)
+		f.AwaitReplicas("S", 2, "S1", "S2", "S3")
+	})
 }
