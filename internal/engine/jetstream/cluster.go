@@ -71,7 +71,7 @@ func (e *Engine) Down(node consensus.Node) { e.member.Witness.Down(node) }
 func (e *Engine) Self() peerrpc.Peer {
 	p := e.member.Describe()
 	e.member.Witness.Describe(&p)
-	p.Unfit, p.WriteTime = e.Unfit() != nil, e.journal.WriteTime()
+	p.Unfit, p.WriteTime = e.Unfit() != nil, e.writeTime()
 	p.Streams = e.env.Count()
 	p.Capacity, p.MemoryCapacity = e.env.Quota.Capacity(jsapi.FileStorage), e.env.Quota.Capacity(jsapi.MemoryStorage)
 	p.Free, p.FreeMemory = e.unreserved(jsapi.FileStorage), e.unreserved(jsapi.MemoryStorage)

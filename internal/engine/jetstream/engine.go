@@ -91,6 +91,7 @@ type Engine struct {
 	log     *slog.Logger
 	tasks   *task.Group
 	lock    disk.Lock
+	timed   *disk.Timed // nil outside a cluster
 	journal *journal.Journal
 	found   []journal.Found // the groups that had commands in the journal, until Settle
 	catalog *catalog.Catalog
@@ -105,8 +106,13 @@ type Engine struct {
 
 // Open opens the directory and finds out which streams exist. Accounts get theirs when they are enabled.
 func Open(o Options) (*Engine, error) {
+	var timed *disk.Timed
+	if o.Members != nil {
+		timed = disk.NewTimed(o.FS)
+		o.FS = timed
+	}
 	o.FS = disk.Tolerant(o.FS, func(text string) { o.Log.Warn(text) })
-	e := &Engine{o: o, changing: make(longLock, 1), reserving: make(longLock, 1), log: o.Log, tasks: o.Tasks.Child("jetstream")}
+	e := &Engine{o: o, timed: timed, changing: make(longLock, 1), reserving: make(longLock, 1), log: o.Log, tasks: o.Tasks.Child("jetstream")}
 	if err := o.FS.MakeDir(o.Dir); err != nil {
 		return nil, fmt.Errorf("cannot create their folder: %w; set store_dir (-sd) to a folder that the server can write to", err)
 	}

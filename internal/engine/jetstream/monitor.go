@@ -216,11 +216,11 @@ func (e *Engine) Health(account, stream, consumer string) *sysapi.HealthFault {
 }
 
 func (e *Engine) refusingFault() *sysapi.HealthFault {
+	if err := e.Unfit(); errors.Is(err, errSlowDisk) { // first, because Refusing uses the disk
+		return &sysapi.HealthFault{Type: sysapi.HealthJetStream, Error: err.Error()}
+	}
 	if err := e.Refusing(); err != nil {
 		return &sysapi.HealthFault{Type: sysapi.HealthJetStream, Error: "JetStream accepts no messages: " + err.Error()}
-	}
-	if err := e.Unfit(); errors.Is(err, errSlowDisk) {
-		return &sysapi.HealthFault{Type: sysapi.HealthJetStream, Error: err.Error()}
 	}
 	return nil
 }

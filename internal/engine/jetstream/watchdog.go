@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"sync/atomic"
 	"time"
 
 	"dunlin/internal/base/disk"
@@ -17,7 +18,7 @@ import (
 
 const (
 	watchEvery = 100 * time.Millisecond
-	// The disk hangs if a write takes longer than slowMin, and slowFactor times as long as on the fastest other server.
+	// The disk hangs if an operation takes longer than slowMin, and slowFactor times as long as on the fastest other server.
 	// If all disks are slow, another leader would not help.
 	slowMin    = time.Second
 	slowFactor = 3
@@ -30,10 +31,14 @@ type watchdog struct {
 	*Engine
 	size    int64     // of the disk at the start
 	probeAt time.Time // zero unless only a restart helps
+
+	refusing atomic.Pointer[error] // the last result of Refusing
 }
 
+// run never uses the disk, so that it continues when that hangs.
 func (w *watchdog) run(ctx context.Context) {
-	_, w.size = w.env.Quota.Disk.Space()
+	w.refusing.Store(new(error))
+	w.tasks.Go("inspect the disk", w.inspect)
 	for task.Sleep(ctx, watchEvery) {
 		unfit, fastest := map[consensus.Node]bool{}, time.Duration(0)
 		for _, p := range w.env.Net.Peers() {
@@ -48,9 +53,20 @@ func (w *watchdog) run(ctx context.Context) {
 			unfit[w.env.Net.Self] = true
 		}
 		w.env.Net.Groups.SetUnfit(unfit)
+	}
+}
+
+// inspect does the checks that use the disk.
+func (w *watchdog) inspect(ctx context.Context) {
+	_, w.size = w.env.Quota.Disk.Space()
+	for task.Sleep(ctx, watchEvery) {
+		w.refusing.Store(new(w.Refusing()))
 		w.recover()
 	}
 }
+
+// writeTime is how long the journal's last write took, or how long any operation has been waiting for the disk.
+func (e *Engine) writeTime() time.Duration { return max(e.journal.WriteTime(), e.timed.Waiting()) }
 
 // recover has the streams opened again when the journal has failed or its directory is gone, as soon as the disk works.
 // It does not if that would lose the messages of streams in memory.
@@ -98,10 +114,14 @@ var errSlowDisk = errors.New("the disk hangs, or is much slower than those of th
 
 // checkDisk returns the reason why this server should not lead. fastest is the best WriteTime of the others.
 func (w *watchdog) checkDisk(fastest time.Duration) error {
-	if took := w.journal.WriteTime(); took > max(slowMin, slowFactor*fastest) && w.journal.Refusing() == nil {
-		return fmt.Errorf("%w: a write to %s takes more than %s", errSlowDisk, w.o.Dir, took.Truncate(time.Second))
+	took := w.writeTime()
+	if w.journal.Refusing() != nil { // its writer may be waiting for space, not for the disk
+		took = w.timed.Waiting()
 	}
-	return w.Refusing()
+	if took > max(slowMin, slowFactor*fastest) {
+		return fmt.Errorf("%w: an operation in %s takes more than %s", errSlowDisk, w.o.Dir, took.Truncate(time.Second))
+	}
+	return *w.refusing.Load()
 }
 
 // report records the result of a check, and logs a change. Other causes than a slow disk have been logged already.

@@ -1,15 +1,21 @@
 package jetstream_test
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"io/fs"
 	"strings"
+	"sync"
+	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"dunlin/internal/base/disk"
 	"dunlin/internal/engine/consensus"
+	"dunlin/internal/engine/jetstream"
 	"dunlin/internal/testkit/streamtest"
 )
 
@@ -113,4 +119,158 @@ func TestAllDisksAreFull(t *testing.T) {
 		f.Kill(leader)
 		f.Expect("$JS.API.STREAM.PURGE.S", "", `"purged":1`)
 	})
+}
+
+// troubledDisk calls a function before some operations. Unlike a script of disk.Mem, the function may wait.
+type troubledDisk struct {
+	disk.FS
+	before *atomic.Pointer[func(op disk.Op, name string) error]
+}
+
+const (
+	opList disk.Op = "list"
+	opFree disk.Op = "free"
+)
+
+func troubled[T any](d troubledDisk, op disk.Op, name string, run func(string) (T, error)) (none T, err error) {
+	if before := d.before.Load(); before != nil {
+		if err := (*before)(op, name); err != nil {
+			return none, err
+		}
+	}
+	return run(name)
+}
+
+func (d troubledDisk) List(dir string) ([]disk.Entry, error) {
+	return troubled(d, opList, dir, d.FS.List)
+}
+func (d troubledDisk) Free(dir string) (int64, error) { return troubled(d, opFree, dir, d.FS.Free) }
+
+func (d troubledDisk) Open(name string) (disk.File, error) {
+	f, err := troubled(d, disk.OpOpen, name, d.FS.Open)
+	return troubledFile{f, d, name}, err
+}
+
+func (d troubledDisk) Create(name string) (disk.File, error) {
+	f, err := troubled(d, disk.OpCreate, name, d.FS.Create)
+	return troubledFile{f, d, name}, err
+}
+
+type troubledFile struct {
+	disk.File
+	d    troubledDisk
+	name string
+}
+
+func (f troubledFile) WriteAt(p []byte, at int64) (int, error) {
+	return troubled(f.d, disk.OpWrite, f.name, func(string) (int, error) { return f.File.WriteAt(p, at) })
+}
+
+func (f troubledFile) SyncInPieces() error {
+	_, err := troubled(f.d, disk.OpSync, f.name, func(string) (int, error) { return 0, f.File.SyncInPieces() })
+	return err
+}
+
+// troubledCluster has a stream S with three replicas, on troubled disks.
+type troubledCluster struct {
+	*streamtest.Cluster
+	disks  map[consensus.Node]troubledDisk
+	leader consensus.Node
+	stored uint64
+}
+
+func newTroubledCluster(t *testing.T) *troubledCluster {
+	f := &troubledCluster{disks: map[consensus.Node]troubledDisk{}}
+	f.Cluster = streamtest.NewCluster(t, func(c *streamtest.Cluster) {
+		c.Options = func(o *jetstream.Options) {
+			d := troubledDisk{o.FS, new(atomic.Pointer[func(disk.Op, string) error])}
+			o.FS, f.disks[o.Members.Node] = d, d
+		}
+	})
+	f.Create(`{"name":"S","subjects":["s"],"num_replicas":3}`)
+	time.Sleep(2 * time.Second)
+	f.leader = f.store(1)
+	return f
+}
+
+// store adds messages of 10 KB, each within three seconds, and returns the server that has acknowledged the last one.
+func (f *troubledCluster) store(n int) (by consensus.Node) {
+	f.T.Helper()
+	for range n {
+		f.stored++
+		by = storeWithin(f.Cluster, 3*time.Second, fmt.Sprint(f.stored, strings.Repeat("x", 5000)))
+		time.Sleep(100 * time.Millisecond)
+	}
+	return by
+}
+
+// expectHealed checks that a server is healthy, has each message once, and can make a majority with one other.
+func (f *troubledCluster) expectHealed(self consensus.Node) {
+	f.T.Helper()
+	f.disks[self].before.Store(nil)
+	time.Sleep(15 * time.Second)
+	e := f.All()[self].Engine
+	if fault := cmp.Or(e.Health("", "", ""), e.ClusterHealth(false)); fault != nil || e.Unfit() != nil {
+		f.T.Fatalf("%+v, unfit: %v", fault, e.Unfit())
+	}
+	f.Kill(1 + self%3)
+	f.store(1)
+	time.Sleep(time.Second)
+	if last := e.Partition("A", "S").Usage.Last.Load(); last != f.stored {
+		f.T.Errorf("the server has %d of %d messages", last, f.stored)
+	}
+}
+
+// TestDiskHangsOutsideTheJournal: the leader hands over although its journal works, and recovers.
+func TestDiskHangsOutsideTheJournal(t *testing.T) {
+	for _, c := range []struct {
+		op   disk.Op
+		file string
+	}{{disk.OpCreate, ".seg"}, {disk.OpWrite, ".seg"}, {disk.OpSync, ".seg"}, {disk.OpWrite, ".state"}, {opFree, ""}} {
+		t.Run(fmt.Sprint(c.op, " ", c.file), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f, works := newTroubledCluster(t), make(chan struct{})
+				release := sync.OnceFunc(func() { close(works) })
+				defer release()
+				f.disks[f.leader].before.Store(new(func(op disk.Op, name string) error {
+					if op == c.op && strings.Contains(name, c.file) {
+						<-works
+					}
+					return nil
+				}))
+				sick := f.All()[f.leader].Engine
+				f.store(8)
+				sick.Partition("A", "S").Checkpoint(func() {})
+				time.Sleep(2 * time.Second)
+				if f.store(10) == f.leader || sick.Unfit() == nil || sick.Health("", "", "") == nil {
+					t.Fatal("the server with the hanging disk still leads, or is healthy")
+				}
+				release()
+				f.expectHealed(f.leader)
+			})
+		})
+	}
+}
+
+// TestOutOfFileDescriptors: the stream continues meanwhile, whether its files were open or not, and the server recovers.
+func TestOutOfFileDescriptors(t *testing.T) {
+	for role, offset := range map[string]consensus.Node{"leader": 0, "follower": 1} {
+		for _, idle := range []time.Duration{0, 2 * time.Minute} {
+			t.Run(fmt.Sprint(role, " after ", idle), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					f := newTroubledCluster(t)
+					time.Sleep(idle)
+					sick := 1 + (f.leader-1+offset)%3
+					f.disks[sick].before.Store(new(func(op disk.Op, name string) error {
+						if op == disk.OpOpen || op == disk.OpCreate || op == opList {
+							return &fs.PathError{Op: string(op), Path: name, Err: syscall.EMFILE}
+						}
+						return nil
+					}))
+					f.store(150) // more than a file of the journal holds
+					f.expectHealed(sick)
+				})
+			})
+		}
+	}
 }
