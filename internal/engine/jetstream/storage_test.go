@@ -339,7 +339,7 @@ func TestReadingWithoutAJournal(t *testing.T) {
 	})
 	for range 3 {
 		for _, c := range [][2]string{{"s", "x"}, {"$JS.API.STREAM.PURGE.S", ""}, {"$JS.API.CONSUMER.DELETE.S.c", ""}, {"$JS.API.STREAM.CREATE.T", `{"name":"T"}`}} {
-			if answer := w.Call(c[0], c[1]); !strings.Contains(answer, "until the server is restarted") {
+			if answer := w.Call(c[0], c[1]); !strings.Contains(answer, "a single server must then be restarted") {
 				t.Errorf("%s: %s", c[0], answer)
 			}
 		}

@@ -31,6 +31,7 @@ type watchdog struct {
 	*Engine
 	size    int64     // of the disk at the start
 	probeAt time.Time // zero unless only a restart helps
+	warned  bool      // that the operator has to do the restart
 
 	refusing atomic.Pointer[error] // the last result of Refusing
 }
@@ -83,8 +84,13 @@ func (w *watchdog) recover() {
 		inMemory := w.env.Select(func(p *partition.Partition) bool {
 			return !p.Replicated() && p.Assignment().Config.Storage == jsapi.MemoryStorage && p.Usage.Bytes.Load() > 0
 		})
-		if len(inMemory) == 0 && w.probe() == nil {
+		switch {
+		case w.probe() != nil:
+		case len(inMemory) == 0:
 			w.restart()
+		case !w.warned:
+			w.warned = true
+			w.log.Warn(fmt.Sprintf("The disk works again, but the streams are not reopened, because stream %q has its only messages in memory. Save them, and restart the server", inMemory[0].Name))
 		}
 	}
 }

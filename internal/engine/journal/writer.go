@@ -61,7 +61,7 @@ func (j *Journal) run(ctx context.Context) {
 		j.stopwatch.stop(j.syncs.Load() != syncs)
 	}
 	if err != nil {
-		j.fail(fmt.Errorf("cannot write the journal; no stream accepts changes until the server is restarted: %w", err))
+		j.fail(fmt.Errorf("cannot write the journal; no stream accepts changes until the disk works again (a single server must then be restarted): %w", err))
 	}
 }
 

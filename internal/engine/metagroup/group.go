@@ -193,7 +193,7 @@ func (g *Group) Failed(err error) {
 	if errors.Is(err, journal.ErrClosed) || errors.Is(err, meta.ErrMerging) { // the server is shutting down, or continues in another group
 		return
 	}
-	g.member.Log.Error(fmt.Sprintf("This server no longer takes part in decisions about streams, until it is restarted: %v", err))
+	g.member.Log.Error(fmt.Sprintf("This server no longer takes part in decisions about streams: %v", err))
 }
 
 // ReconcileRetry is how soon a stream is reconciled again after an error.

@@ -152,11 +152,11 @@ func (p *Partition) setTerm(term uint64) {
 	}
 }
 
-// freeze stops a stream whose log has failed: nothing changes until the server is restarted, but messages can still be
+// freeze stops a stream whose log has failed: nothing changes until it is opened again, but messages can still be
 // read.
 func (p *Partition) freeze(err error) {
 	if !errors.Is(err, journal.ErrClosed) { // otherwise the server is shutting down
-		p.env.Log.Error(fmt.Sprintf("Stream %q of account %q is read-only until the server is restarted: %v", p.Name, p.Tenant.Account.Name, err))
+		p.env.Log.Error(fmt.Sprintf("Stream %q of account %q is read-only: %v", p.Name, p.Tenant.Account.Name, err))
 	}
 	why := p.env.storeError(err)
 	p.fault.Store(why)

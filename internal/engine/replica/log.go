@@ -38,7 +38,7 @@ type Owner interface {
 	// Leads reports that this server leads the stream in a term, after all commands of earlier terms were passed on.
 	// Term 0 means that it follows.
 	Leads(term uint64)
-	// Failed: nothing more is committed until the server is restarted.
+	// Failed: nothing more is committed until the log is opened again.
 	Failed(err error)
 }
 

@@ -312,7 +312,7 @@ func (r *Replica) Fence(err error) {
 	}
 }
 
-// Fail handles the permanent failure of the log: nothing changes until the server is restarted, but messages can still
+// Fail handles the permanent failure of the log: nothing changes until it is opened again, but messages can still
 // be read.
 func (r *Replica) Fail(err error) {
 	if r.failed = err; r.state == Active {
