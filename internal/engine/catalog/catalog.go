@@ -53,13 +53,13 @@ type Catalog struct {
 	replicated bool
 	unlisted   map[journal.ID]*meta.Assignment // see Unlisted; nil until it is first called
 	waiting    map[journal.Position]chan error
-	early      map[journal.Position]bool // committed before Propose returned
+	early      map[journal.Position]error // the results of commands that were committed before Propose returned
 	failed     error
 }
 
 // Open reads the existing catalog.
 func Open(fs disk.FS, dir string, j *journal.Journal) (*Catalog, error) {
-	c := &Catalog{fs: fs, dir: dir, assignments: map[journal.ID]*meta.Assignment{}, waiting: map[journal.Position]chan error{}, early: map[journal.Position]bool{}}
+	c := &Catalog{fs: fs, dir: dir, assignments: map[journal.ID]*meta.Assignment{}, waiting: map[journal.Position]chan error{}, early: map[journal.Position]error{}}
 	if err := c.load(); err != nil {
 		return nil, err
 	}
@@ -101,7 +101,7 @@ func (c *Catalog) Committed(at journal.Position, body []byte) {
 		w <- err
 		delete(c.waiting, at)
 	} else {
-		c.early[at] = true
+		c.early[at] = err
 	}
 }
 
@@ -130,10 +130,10 @@ func (c *Catalog) Put(a *meta.Assignment) error {
 		return err
 	}
 	c.mu.Lock()
-	if c.early[at] {
+	if err, committed := c.early[at]; committed {
 		delete(c.early, at)
 		c.mu.Unlock()
-		return nil
+		return err
 	}
 	if c.failed != nil {
 		c.mu.Unlock()

@@ -9,6 +9,7 @@ import (
 	"dunlin/internal/base/task"
 	"dunlin/internal/core/meta"
 	"dunlin/internal/engine/journal"
+	"dunlin/internal/engine/replica"
 	"dunlin/internal/proto/jsapi"
 )
 
@@ -93,5 +94,25 @@ func TestUnlistedFollowsChanges(t *testing.T) {
 		if got := c.Unlisted(); len(got) != step.want {
 			t.Errorf("after step %d: %v", i, got)
 		}
+	}
+}
+
+// garblingLog commits half of a command before Propose returns.
+type garblingLog struct {
+	replica.Log
+	owner *Catalog
+}
+
+func (l garblingLog) Propose(body []byte, _ journal.Kind) (journal.Position, error) {
+	at := journal.Position{Index: 1}
+	l.owner.Committed(at, body[:len(body)/2])
+	return at, nil
+}
+
+func TestPutReportsAnEarlyError(t *testing.T) {
+	c := &Catalog{early: map[journal.Position]error{}}
+	c.log = garblingLog{owner: c}
+	if c.Put(&meta.Assignment{ID: 2}) == nil {
+		t.Error("Put has succeeded, although its command was not applied")
 	}
 }
