@@ -51,15 +51,24 @@ type Catalog struct {
 	changed     bool // since the file was last written
 	// replicated is set once a replicated stream has been put since the start.
 	replicated bool
-	unlisted   map[journal.ID]*meta.Assignment // see Unlisted; nil until it is first called
-	waiting    map[journal.Position]chan error
-	early      map[journal.Position]error // the results of commands that were committed before Propose returned
-	failed     error
+	// checkpointed has the streams that are known to have written a checkpoint.
+	checkpointed map[journal.ID]bool
+	unlisted     map[journal.ID]*meta.Assignment // see Unlisted; nil until it is first called
+	waiting      map[journal.Position]chan error
+	early        map[journal.Position]error // the results of commands that were committed before Propose returned
+	failed       error
+}
+
+// entry is a stream in the file.
+type entry struct {
+	*meta.Assignment
+	Checkpointed bool `json:"checkpointed,omitempty"`
 }
 
 // Open reads the existing catalog.
 func Open(fs disk.FS, dir string, j *journal.Journal) (*Catalog, error) {
 	c := &Catalog{fs: fs, dir: dir, assignments: map[journal.ID]*meta.Assignment{}, waiting: map[journal.Position]chan error{}, early: map[journal.Position]error{}}
+	c.checkpointed = map[journal.ID]bool{}
 	if err := c.load(); err != nil {
 		return nil, err
 	}
@@ -80,6 +89,9 @@ func (c *Catalog) apply(index uint64, body []byte) error {
 		return fmt.Errorf("the list of streams: %w", err)
 	}
 	c.assignments[a.ID] = a
+	if a.Deleted {
+		delete(c.checkpointed, a.ID)
+	}
 	c.noteUnlisted(a)
 	c.applied = index
 	c.changed = true
@@ -235,6 +247,25 @@ func (c *Catalog) Get(id journal.ID) *meta.Assignment {
 	return c.assignments[id]
 }
 
+// NoteCheckpoint records, with the next Save, that a stream has files. Once the journal has released its commands,
+// nothing else distinguishes a stream whose directory was deleted from a new one. The result is false if that was known.
+func (c *Catalog) NoteCheckpoint(id journal.ID) (news bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if a := c.assignments[id]; a == nil || a.Deleted || c.checkpointed[id] {
+		return false
+	}
+	c.checkpointed[id], c.changed = true, true
+	return true
+}
+
+// HasCheckpoint reports whether a stream must have a checkpoint in its directory.
+func (c *Catalog) HasCheckpoint(id journal.ID) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.checkpointed[id]
+}
+
 // Forget removes a deleted stream whose files are gone, with the next Save. The assignment with the highest MetaIndex
 // is kept: otherwise, after a restart, this server would mistake old meta commands for new ones.
 func (c *Catalog) Forget(id journal.ID) {
@@ -275,12 +306,16 @@ func (c *Catalog) load() error {
 		return disk.Damaged("%s is damaged: its checksum is %08x, not %08x", c.path(), sum, binary.LittleEndian.Uint32(rest))
 	}
 	c.applied = binary.LittleEndian.Uint64(rest[4:])
-	var list []*meta.Assignment
+	c.checkpointed = map[journal.ID]bool{}
+	var list []entry
 	if err := json.Unmarshal(rest[12:], &list); err != nil {
 		return fmt.Errorf("%s: %w", c.path(), err)
 	}
-	for _, a := range list {
-		c.assignments[a.ID] = a
+	for _, e := range list {
+		c.assignments[e.ID] = e.Assignment
+		if e.Checkpointed {
+			c.checkpointed[e.ID] = true
+		}
 	}
 	return nil
 }
@@ -316,12 +351,12 @@ func (c *Catalog) Save() error {
 		c.mu.Unlock()
 		return nil
 	}
-	list, magic := make([]*meta.Assignment, 0, len(c.assignments)), catalogMagic
+	list, magic := make([]entry, 0, len(c.assignments)), catalogMagic
 	if c.replicated {
 		magic = replicatedMagic
 	}
 	for _, a := range c.assignments {
-		if list = append(list, a); a.InitialVoters != nil {
+		if list = append(list, entry{a, c.checkpointed[a.ID]}); a.InitialVoters != nil {
 			magic = replicatedMagic
 		}
 	}

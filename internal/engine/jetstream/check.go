@@ -88,11 +88,10 @@ func Check(ctx context.Context, fsys disk.FS, dir string, keys vault.Keys, repai
 	for _, d := range report.Damage {
 		c.result.Journal = append(c.result.Journal, d.String())
 	}
-	cat, err := catalog.Open(c.fs, dir, j)
-	if err != nil {
+	if c.catalog, err = catalog.Open(c.fs, dir, j); err != nil {
 		return nil, err
 	}
-	if err := c.checkStreams(ctx, cat); err != nil {
+	if err := c.checkStreams(ctx); err != nil {
 		return nil, err
 	}
 	needed := func(s CheckedStream) bool { return len(s.Damage) > 0 || s.Replicas > 1 }
@@ -107,13 +106,14 @@ type checker struct {
 	real     disk.FS // nil unless repairing
 	dir      string
 	journal  *journal.Journal
+	catalog  *catalog.Catalog
 	progress func(read, all int64)
 	result   *Checked
 	all      int64
 }
 
-func (c *checker) checkStreams(ctx context.Context, cat *catalog.Catalog) error {
-	list := cat.Select(func(a *meta.Assignment) bool { return !a.Deleted && a.Config.Storage == jsapi.FileStorage })
+func (c *checker) checkStreams(ctx context.Context) error {
+	list := c.catalog.Select(func(a *meta.Assignment) bool { return !a.Deleted && a.Config.Storage == jsapi.FileStorage })
 	for _, a := range list {
 		files, _ := c.fs.List(catalog.MessagesDir(c.dir, a.ID)) // opening the stream reports the problem
 		for _, f := range files {
@@ -138,7 +138,10 @@ func (c *checker) checkStreams(ctx context.Context, cat *catalog.Catalog) error 
 
 func (c *checker) checkStream(ctx context.Context, a *meta.Assignment) (CheckedStream, error) {
 	found := CheckedStream{Account: a.Account, Name: a.Config.Name, ID: fmt.Sprintf("%016x", uint64(a.ID)), Replicas: max(1, len(a.Replicas))}
-	st, saved, err := store.Open(store.Options{FS: c.fs, Dir: catalog.MessagesDir(c.dir, a.ID)})
+	suffices := func(applied uint64) bool {
+		return applied > 0 || a.InitialVoters != nil || !c.catalog.HasCheckpoint(a.ID) || c.journal.Has(a.ID, 1)
+	}
+	st, saved, err := store.Open(store.Options{FS: c.fs, Dir: catalog.MessagesDir(c.dir, a.ID), Suffices: suffices})
 	if err != nil {
 		found.Damage = append(found.Damage, err.Error())
 		return found, nil

@@ -38,6 +38,8 @@ type Options struct {
 	// Checkpointed is the index of the last checkpoint that the replica is known to have written. Files with less are
 	// damaged, unless the log still has the difference.
 	Checkpointed uint64
+	// Witness does the same for a stream whose log is the journal. It may be nil.
+	Witness Witness
 
 	// Restored is the content of a new stream in memory; nil: it is empty.
 	Restored *Restoration
@@ -45,6 +47,12 @@ type Options struct {
 	Tasks   *task.Group
 	Writers chan struct{} // has a place for each checkpoint that may be written at the same time
 	Log     *slog.Logger
+}
+
+// Witness remembers, outside the files of streams, which of them have written a checkpoint.
+type Witness interface {
+	NoteCheckpoint(journal.ID)
+	HasCheckpoint(journal.ID) bool
 }
 
 // Host is the stream that a replica belongs to. Apart from those of Owner, its methods are called by the goroutine that
@@ -93,6 +101,9 @@ type Replica struct {
 // Open opens the replica, and applies its log to the end. See the package's description of the recovery. After an
 // error, the result can still be deleted.
 func Open(o Options, host Host) (*Replica, error) {
+	if o.Join == nil && o.Witness != nil && o.Witness.HasCheckpoint(o.ID) {
+		o.Checkpointed = max(o.Checkpointed, 1)
+	}
 	r := &Replica{o: o, host: host}
 	return r, r.begin()
 }
