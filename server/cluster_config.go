@@ -24,9 +24,9 @@ import (
 // routeProto is the level of the protocol between servers in INFO: 3 includes message tracing.
 const routeProto = 3
 
-// routePayload is the largest message that another server may send: the highest possible max_payload, plus room for
-// headers.
-const routePayload = 65 << 20
+// routePayload is the largest message that another server may send: the highest possible max_payload. As with
+// nats-server, only the server that a client publishes to applies its limit, and the others may have lower ones.
+const routePayload = math.MaxInt32
 
 // routePending is how many times larger a route's queue may be than a client's.
 const routePending = 4

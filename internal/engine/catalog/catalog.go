@@ -306,7 +306,6 @@ func (c *Catalog) load() error {
 		return disk.Damaged("%s is damaged: its checksum is %08x, not %08x", c.path(), sum, binary.LittleEndian.Uint32(rest))
 	}
 	c.applied = binary.LittleEndian.Uint64(rest[4:])
-	c.checkpointed = map[journal.ID]bool{}
 	var list []entry
 	if err := json.Unmarshal(rest[12:], &list); err != nil {
 		return fmt.Errorf("%s: %w", c.path(), err)

@@ -227,7 +227,7 @@ func (c *Conn) accepted(p *peer, r *rights) {
 		c.in.FromLeaf([]byte(p.cluster))
 	}
 	c.known = true
-	c.Trust(c.cfg.MaxPayload)
+	c.Trust(max(c.payloadMax(), batchMax))
 	c.ReadWide(true)
 	c.parser.MaxControlLine, c.parser.MaxPayload = c.cfg.MaxLine, c.payloadMax()
 	// Requests are also kept apart if a cluster only might have streams, but that is not worth a line in the log.

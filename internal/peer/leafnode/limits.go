@@ -14,6 +14,9 @@ import (
 // user. They also apply if the other side calls itself the hub in CONNECT. The server that dials applies no limits: it
 // has chosen its peer.
 
+// batchMax is how much the other side may send at once over WebSocket, even if its messages have to be smaller.
+const batchMax = 65 << 20
+
 // payloadMax is the size of the largest message that the other side may send.
 func (c *Conn) payloadMax() int {
 	if c.remote != nil || c.user == nil {
