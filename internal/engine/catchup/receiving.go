@@ -93,6 +93,9 @@ func (c *Copier) read(ctx context.Context, s Stream, from io.Reader) error {
 		return err
 	}
 	defer func() { _ = s.Use(func(r *replica.Replica) error { r.EndCopy(into); return nil }) }() // fails only at shutdown
+	if err == nil {
+		err = into.FindDamage(ctx)
+	}
 	for ; err == nil; kind, body, err = peerrpc.ReadSection(from) {
 		switch {
 		case kind == peerrpc.SectionMessages:

@@ -2,8 +2,11 @@ package catchup_test
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
+	"maps"
 	"math"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -176,3 +179,43 @@ func testResume(t *testing.T, had int, interrupt func(*lagging)) {
 
 // erasuresRemembered is how many secure deletions a leader can report to a follower that has missed them.
 const erasuresRemembered = 256
+
+// segments lists the segment files on the disk of the follower.
+func (c *lagging) segments() (names []string) {
+	streamtest.EachFile(c.T, c.disk, "js/messages", func(name string, _ []byte) {
+		if strings.HasSuffix(name, ".seg") {
+			names = append(names, name)
+		}
+	})
+	return names
+}
+
+// TestAllDamagedFilesAreKept: the replica only notices the truncated segment, and not the flipped bits in two others.
+func TestAllDamagedFilesAreKept(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newLagging(t, 40)
+		want := map[string]string{}
+		for i, name := range c.segments()[1:4] {
+			content, err := disk.Read(c.disk, name)
+			if content[20_000] ^= 1; i == 1 {
+				content = content[:100]
+			}
+			if err := errors.Join(err, disk.Replace(c.disk, name, content)); err != nil {
+				t.Fatal(err)
+			}
+			want[name+".damaged"] = string(content)
+		}
+		c.Start(c.away, c.disk)
+		time.Sleep(10 * time.Second)
+		c.expectEqualReplicas()
+		kept := map[string]string{}
+		streamtest.EachFile(t, c.disk, "js/messages", func(name string, content []byte) {
+			if strings.HasSuffix(name, ".damaged") {
+				kept[name] = string(content)
+			}
+		})
+		if !maps.Equal(kept, want) {
+			t.Errorf("kept %q, want %q", slices.Sorted(maps.Keys(kept)), slices.Sorted(maps.Keys(want)))
+		}
+	})
+}

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -190,6 +191,8 @@ type Copy struct {
 	store   *store.Store // nil until something is added
 	over    bool
 	failed  bool // for a reason other than lack of space
+	suspect bool // the replica is offline, and FindDamage has not read its files yet
+	damaged []string
 
 	// the replica's
 	paused    bool // nothing is being added, and the copy belongs to the replica's goroutine
@@ -226,7 +229,7 @@ func (r *Replica) BeginCopy(base *Base, since uint64) (*Copy, error) {
 	if c := r.copying; c != nil {
 		c.paused, c.resumed = false, true
 	} else {
-		r.copying = &Copy{partial: base != nil, since: since, options: r.storeOptions()}
+		r.copying = &Copy{partial: base != nil, since: since, options: r.storeOptions(), suspect: r.state == Offline}
 	}
 	return r.copying, nil
 }
@@ -303,8 +306,8 @@ type savedPart []byte
 // Save implements store.Part.
 func (p savedPart) Save(dst []byte, _ bool) []byte { return append(dst, p...) }
 
-// Hold is called by the replica's goroutine before Install: from then on, the files belong to the copy. A damaged file
-// is set aside.
+// Hold is called by the replica's goroutine before Install: from then on, the files belong to the copy. Damaged files
+// are set aside.
 func (c *Copy) Hold(r *Replica) error {
 	if c.spoiled || r.copying != c || r.state == Closed || c.partial && r.state == Offline {
 		return errSpoiled
@@ -312,11 +315,26 @@ func (c *Copy) Hold(r *Replica) error {
 	if c.installed = true; r.state != Offline {
 		return nil
 	}
+	return c.setAside(r)
+}
+
+// FindDamage reads the files of an offline replica, so that all damaged ones are kept when the copy replaces them. It
+// may take long.
+func (c *Copy) FindDamage(ctx context.Context) (err error) {
+	if c.suspect {
+		c.damaged, err = store.FindDamage(ctx, c.options)
+		c.suspect = err != nil
+	}
+	return err
+}
+
+// setAside closes the files of an offline replica, and renames the damaged ones.
+func (c *Copy) setAside(r *Replica) error {
 	if err := closeStore(r); err != nil {
 		return err
 	}
-	name, err := store.SetAside(c.options, r.cause)
-	if name != "" {
+	names, err := store.SetAside(c.options, c.damaged, r.cause)
+	for _, name := range names {
 		r.o.Log.Warn(fmt.Sprintf("A damaged file of stream %q is kept as %s; delete it when you no longer need it", r.o.Name, name))
 	}
 	return err

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"dunlin/internal/base/disk"
 	"dunlin/internal/base/packed"
 	"dunlin/internal/core/stream"
 )
@@ -184,15 +185,7 @@ func (s *Store) adopt(applied uint64) error {
 	if err != nil {
 		return err
 	}
-	state, segments := uint64(0), map[uint64]int64{}
-	for _, f := range list {
-		switch number, kind, _ := parseName(f.Name); kind {
-		case "state":
-			state = max(state, number)
-		case "seg":
-			segments[number] = f.Size
-		}
-	}
+	state, segments := indexFiles(list)
 	saved := &Saved{}
 	err = s.readState(state, saved)
 	s.number, s.log = s.copy, stateLog{number: s.copy}
@@ -203,6 +196,20 @@ func (s *Store) adopt(applied uint64) error {
 		err = errNotThat
 	}
 	return err
+}
+
+// indexFiles returns the number of the newest state in a folder, or 0, and the sizes of the segments.
+func indexFiles(list []disk.Entry) (state uint64, segments map[uint64]int64) {
+	segments = map[uint64]int64{}
+	for _, f := range list {
+		switch number, kind, _ := parseName(f.Name); kind {
+		case "state":
+			state = max(state, number)
+		case "seg":
+			segments[number] = f.Size
+		}
+	}
+	return state, segments
 }
 
 // Seal ends the last segment, so that nothing more is written to it.

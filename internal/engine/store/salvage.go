@@ -374,23 +374,6 @@ func (s *Store) recount() error {
 	return nil
 }
 
-// SetAside renames the file that an error reports as damaged, so that it is kept when a copy replaces the store. The
-// store has to be closed. The result is the new name, or "" if there is no such file.
-func SetAside(opts Options, why error) (string, error) {
-	var damage *DamageError
-	if !errors.As(why, &damage) || damage.File == opts.Dir {
-		return "", nil
-	}
-	name := damage.File + AsideSuffix
-	err := opts.FS.Rename(damage.File, name)
-	if errors.Is(err, fs.ErrNotExist) {
-		return "", nil
-	} else if err != nil {
-		return "", err
-	}
-	return name, opts.FS.SyncDir(opts.Dir)
-}
-
 // Aside lists the damaged files of a folder that were set aside.
 func Aside(fsys disk.FS, dir string) (names []string, err error) {
 	list, err := fsys.List(dir)
