@@ -16,5 +16,6 @@
 //
 //   - A server receives at most one snapshot of a stream at a time, and sends at most one to each replica.
 //   - A stream continues to work while it is being copied.
-//   - A snapshot that was interrupted continues from what has arrived, whichever server sends the rest.
+//   - A snapshot that was interrupted continues from what has arrived, whichever server sends the rest, and even
+//     after a restart.
 package catchup

@@ -130,6 +130,13 @@ func TestSnapshotResumes(t *testing.T) {
 			time.Sleep(3 * time.Second)
 			c.Start(c.leader, fs)
 		},
+		"receiver dies": func(c *lagging) { c.Start(c.away, c.Kill(c.away)) },
+		"receiver stops": func(c *lagging) {
+			s := c.All()[c.away]
+			c.Disconnect(c.away)
+			s.Stop()
+			c.Start(c.away, s.FS)
+		},
 		"leader changes": func(c *lagging) {
 			c.Expect("$JS.API.STREAM.LEADER.STEPDOWN.S", "", `"success":true`)
 		},

@@ -18,6 +18,7 @@ import (
 	"dunlin/internal/core/meta"
 	"dunlin/internal/engine/catalog"
 	"dunlin/internal/engine/catchup"
+	"dunlin/internal/engine/consensus"
 	"dunlin/internal/engine/journal"
 	"dunlin/internal/engine/peerrpc"
 	"dunlin/internal/engine/quota"
@@ -207,12 +208,13 @@ func (e *Env) PublicText(err error) string {
 
 // ReplicaOptions returns the options for the replica of a stream on this server.
 func (e *Env) ReplicaOptions(a *meta.Assignment) replica.Options {
-	var checkpointed uint64
+	checkpointed, number := uint64(0), consensus.Node(0)
 	if e.Net != nil && a.InitialVoters != nil && a.ReplicaOn(e.Net.Self) != nil {
-		checkpointed = e.Net.Groups.Checkpointed(a.ID, a.ReplicaOn(e.Net.Self).Number)
+		number = a.ReplicaOn(e.Net.Self).Number
+		checkpointed = e.Net.Groups.Checkpointed(a.ID, number)
 	}
 	return replica.Options{
-		ID: a.ID, Name: a.Config.Name, Config: a.Config, FS: e.Quota.Files, Dir: catalog.MessagesDir(e.Dir, a.ID), SegmentBytes: e.SegmentBytes,
+		ID: a.ID, Name: a.Config.Name, Config: a.Config, Number: number, FS: e.Quota.Files, Dir: catalog.MessagesDir(e.Dir, a.ID), SegmentBytes: e.SegmentBytes,
 		Journal: e.Journal, SyncInterval: e.SyncInterval > 0, Tasks: e.Tasks, Writers: e.writers, Log: e.Log, Checkpointed: checkpointed, Witness: e.Witness,
 	}
 }

@@ -28,6 +28,7 @@ import (
 //
 // A copy whose transfer is interrupted is paused, and step 1 then describes the copy instead of the replica. Committed
 // messages are the same everywhere, so any replica can send the rest, and what has left the stream in the meantime.
+// That also holds after a restart: see resume.go.
 
 // Base describes what a replica has if it only needs the rest.
 type Base struct {
@@ -185,8 +186,9 @@ func (c *Reading) End() (at journal.Position, rest []byte, err error) {
 // Copy is the state of another server's replica, next to the files of this one. Unless stated otherwise, it may be used
 // by a different goroutine than the replica.
 type Copy struct {
-	partial bool   // it shares the replica's segments
-	since   uint64 // see Base.Index; for a partial copy, the replica's last command
+	partial bool           // it shares the replica's segments
+	since   uint64         // see Base.Index; for a partial copy, the replica's last command
+	owner   consensus.Node // the replica
 	options store.Options
 	store   *store.Store // nil until something is added
 	over    bool
@@ -229,7 +231,7 @@ func (r *Replica) BeginCopy(base *Base, since uint64) (*Copy, error) {
 	if c := r.copying; c != nil {
 		c.paused, c.resumed = false, true
 	} else {
-		r.copying = &Copy{partial: base != nil, since: since, options: r.storeOptions(), suspect: r.state == Offline}
+		r.copying = &Copy{owner: r.o.Number, partial: base != nil, since: since, options: r.storeOptions(), suspect: r.state == Offline}
 	}
 	return r.copying, nil
 }
@@ -287,6 +289,9 @@ func (c *Copy) Add(messages []byte) error {
 	err := c.open()
 	if err == nil {
 		err = c.store.AddRecords(messages)
+	}
+	if err == nil && c.owner != 0 && c.store.ProgressDue() {
+		err = c.saveProgress()
 	}
 	return c.note(err)
 }

@@ -24,6 +24,7 @@ type Options struct {
 	ID     journal.ID
 	Name   string // in errors and logs
 	Config *jsapi.StreamConfig
+	Number consensus.Node // of the replica in its group, if it has one
 
 	FS           disk.FS
 	Dir          string // of the stream's messages
@@ -110,7 +111,13 @@ func Open(o Options, host Host) (*Replica, error) {
 
 func (r *Replica) begin() error {
 	r.Consumers = Consumers{replica: r, ByName: map[string]*Consumer{}}
-	err := r.open()
+	unfinished, err := resumeCopy(r)
+	if err == nil {
+		err = r.open(unfinished)
+	}
+	if unfinished != nil {
+		unfinished.attach(r, err)
+	}
 	if err == nil {
 		r.become(Active, nil)
 		return nil
@@ -126,8 +133,12 @@ func (r *Replica) begin() error {
 	return err
 }
 
-func (r *Replica) open() error {
-	st, saved, err := store.Open(r.storeOptions())
+func (r *Replica) open(unfinished *Copy) error {
+	options := r.storeOptions()
+	if unfinished != nil {
+		options.Beside = unfinished.store
+	}
+	st, saved, err := store.Open(options)
 	if err != nil {
 		return err
 	}
@@ -369,8 +380,10 @@ func (r *Replica) Wake() error {
 
 // Stop closes the files when the server ends. The log has everything that they lack.
 func (r *Replica) Stop() (err error) {
-	if r.copying != nil {
-		err = r.copying.Discard()
+	if c := r.copying; c != nil && r.canResume(c) {
+		err = c.suspend()
+	} else if c != nil {
+		err = c.Discard()
 	}
 	if r.Store != nil && r.state != Closed {
 		err = errors.Join(err, r.Store.Close())

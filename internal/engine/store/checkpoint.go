@@ -145,12 +145,7 @@ func (s *Store) Checkpoint(applied uint64, parts ...Part) (*Checkpoint, error) {
 	for _, p := range parts {
 		body = packed.AppendBytes(body, p.Save(nil, whole))
 	}
-	c.block = make([]byte, blockHead+s2.MaxEncodedLen(len(body)))
-	content := s2.Encode(c.block[blockHead:], body)
-	c.block = c.block[:blockHead+len(content)]
-	copy(c.block, blockMagic)
-	binary.LittleEndian.PutUint32(c.block[len(blockMagic):], uint32(len(content)))
-	binary.LittleEndian.PutUint32(c.block[len(blockMagic)+4:], crc32.Checksum(content, castagnoli))
+	c.block = encodeBlock(body)
 	for _, g := range s.segments {
 		if g.unsync {
 			c.sync = append(c.sync, namedFile{g.file, s.path(g.number)})
@@ -161,6 +156,15 @@ func (s *Store) Checkpoint(applied uint64, parts ...Part) (*Checkpoint, error) {
 	c.rewrite = s.planRewrite()
 	l.busy, l.whole = true, false
 	return c, nil
+}
+
+func encodeBlock(body []byte) []byte {
+	block := make([]byte, blockHead+s2.MaxEncodedLen(len(body)))
+	content := s2.Encode(block[blockHead:], body)
+	copy(block, blockMagic)
+	binary.LittleEndian.PutUint32(block[len(blockMagic):], uint32(len(content)))
+	binary.LittleEndian.PutUint32(block[len(blockMagic)+4:], crc32.Checksum(content, castagnoli))
+	return block[:blockHead+len(content)]
 }
 
 // prepare truncates a file to the length in the state, and opens it if something in it has to be erased.

@@ -123,13 +123,13 @@ func (s *Store) AppendGaps(dst []byte, from uint64) (_ []byte, next uint64, err 
 // use.
 const copySpan = 1 << 32
 
-// copyKind ends the name of an empty file, with the number before the copy's first file. It distinguishes a copy that
-// was interrupted from a store that has lost its state.
+// copyKind ends the name of a file with the number before the copy's first file. It distinguishes a copy that was
+// interrupted from a store that has lost its state. It is empty until [Store.SaveProgress].
 const copyKind = "copy"
 
 // Beside opens an empty store in the folder of another one, which may be in use or damaged. The first checkpoint
-// replaces the other one: from then on, Open finds the new store, and removes the old one. Until then, the folder must
-// not be opened, otherwise the copy is lost.
+// replaces the other one: from then on, Open finds the new store, and removes the old one. Until then, opening the
+// folder removes the copy, unless it is [Options.Beside].
 func Beside(opts Options) (*Store, error) {
 	if opts.FS == nil {
 		return newStore(opts), nil
@@ -234,6 +234,7 @@ var errCopyOrder = errors.New("the messages of a copy are not in their order")
 
 // AddRecords adds messages that AppendRecords has read.
 func (s *Store) AddRecords(records []byte) error {
+	s.progress.added += len(records)
 	for len(records) > 0 {
 		m, size, err := parseRecord(records)
 		if err != nil {

@@ -33,7 +33,7 @@ type Saved struct {
 //  3. Sync the folder, then remove the older states.
 //  4. Find the file of each segment in the state. A missing file, or one that is too short, is damage.
 //  5. Remove the other segments: they were created after the state, and the log will fill them again, or their
-//     messages are gone, or they belong to a copy ([Beside]) that was interrupted.
+//     messages are gone, or they belong to a copy ([Beside]) that was interrupted, and does not continue.
 //  6. The owner applies the commands after [Saved].Applied. They overwrite what a segment contains beyond its length
 //     in the state; the next checkpoint truncates the rest.
 //
@@ -66,7 +66,7 @@ func Open(opts Options) (*Store, *Saved, error) {
 	own, copies := 0, []string(nil)
 	for _, f := range list {
 		number, kind, ok := parseName(f.Name)
-		if !ok {
+		if !ok || opts.Beside != nil && number >= opts.Beside.copy {
 			continue
 		}
 		if strings.HasSuffix(kind, disk.Unfinished) {
@@ -158,13 +158,16 @@ func (s *Store) readStates(numbers []uint64, saved *Saved) error {
 // readState reads the blocks of one file. The last one may be incomplete, unless it is the first: it was never
 // confirmed.
 func (s *Store) readState(number uint64, saved *Saved) error {
-	name := s.statePath(number)
+	s.log.number = number
+	return s.readBlocks(s.statePath(number), saved)
+}
+
+func (s *Store) readBlocks(name string, saved *Saved) error {
 	f, err := s.opts.FS.Open(name)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
-	s.log.number = number
 	size, err := f.Size()
 	if err == nil && size > 1<<32 {
 		err = errors.New("it is larger than any state")

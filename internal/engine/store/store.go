@@ -33,6 +33,8 @@ type Options struct {
 	// Suffices reports whether a state that ends with that command is recent enough. If it is not, files were deleted,
 	// truncated or replaced by older ones. nil: it is.
 	Suffices func(applied uint64) bool
+	// Beside is the result of Resume. Open leaves its files alone, and does not keep it.
+	Beside *Store
 
 	frameBytes  int    // compressed at once
 	subjectsMax uint64 // when a state is read
@@ -68,6 +70,7 @@ type Store struct {
 	segments []*segment // by sequence; messages are appended to the last one
 	number   uint64     // of the newest segment
 	copy     uint64     // the number before a copy's first file, otherwise 0
+	progress progress   // of a copy
 
 	removed removed
 	purged  purged
@@ -103,6 +106,7 @@ var errTooLarge = errors.New("a message with its headers and subject has more th
 
 func newStore(opts Options) *Store {
 	opts.setDefaults()
+	opts.Beside = nil
 	return &Store{opts: opts, state: stream.State{First: 1}, subjects: subjects.New(), epoch: 1, removed: removed{all: opts.Removals}}
 }
 
