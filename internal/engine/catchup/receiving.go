@@ -99,7 +99,7 @@ func (c *Copier) read(ctx context.Context, s Stream, from io.Reader) error {
 	for ; err == nil; kind, body, err = peerrpc.ReadSection(from) {
 		switch {
 		case kind == peerrpc.SectionMessages:
-			err = into.Add(body)
+			err = add(s, into, body)
 		case kind == peerrpc.SectionGaps && base != nil:
 			err = into.Remove(body)
 		case kind == peerrpc.SectionEnd && len(body) >= 16:
@@ -113,6 +113,16 @@ func (c *Copier) read(ctx context.Context, s Stream, from io.Reader) error {
 		}
 	}
 	return err
+}
+
+// add adds messages to a snapshot, which may need the space of the replica's outdated files.
+func add(s Stream, into *replica.Copy, messages []byte) error {
+	if into.NeedsRoom() {
+		if err := s.Use(into.MakeRoom); err != nil {
+			return err
+		}
+	}
+	return into.Add(messages)
 }
 
 // install replaces the replica's data by a snapshot. In the meantime, the replica takes no part in the log.

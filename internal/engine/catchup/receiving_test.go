@@ -226,3 +226,58 @@ func TestAllDamagedFilesAreKept(t *testing.T) {
 		}
 	})
 }
+
+// limitSpace leaves the follower less than half of the space that a stream of 600 messages needs.
+func (c *lagging) limitSpace() {
+	used := 0
+	streamtest.EachFile(c.T, c.disk, "js", func(_ string, content []byte) { used += len(content) })
+	c.disk.SetSpace(int64(used) + 290*messageBytes)
+}
+
+// TestCatchingUpWithoutRoomForTwoCopies: the stream keeps its latest 600 messages, so most or all of the follower's are
+// outdated. The follower restarts in the middle.
+func TestCatchingUpWithoutRoomForTwoCopies(t *testing.T) {
+	for _, missed := range []int{500, 700} {
+		t.Run(fmt.Sprint("missed ", missed), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := newLagging(t, 600)
+				c.publish(missed)
+				c.Expect("$JS.API.STREAM.PURGE.S", `{"keep":600}`, `"success":true`)
+				c.limitSpace()
+				needed := min(missed, 600) * messageBytes
+				sent, blocked := c.countSent(needed * 3 / 4)
+				c.Start(c.away, c.disk)
+				time.Sleep(5 * time.Second)
+				c.Start(c.away, c.Kill(c.away))
+				blocked.Store(false)
+				time.Sleep(time.Minute)
+				c.expectEqualReplicas()
+				if sent.Load() > int64(needed*5/4) {
+					t.Errorf("%d bytes were sent for %d", sent.Load(), needed)
+				}
+			})
+		})
+	}
+}
+
+// TestNeededReplicaKeepsItsFiles: without the third server, the follower's files are the only other ones.
+func TestNeededReplicaKeepsItsFiles(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newLagging(t, 600)
+		c.publish(700)
+		c.Expect("$JS.API.STREAM.PURGE.S", `{"keep":600}`, `"success":true`)
+		time.Sleep(time.Second)
+		third := 6 - c.leader - c.away
+		fs, had := c.Kill(third), c.segments()
+		time.Sleep(10 * time.Second)
+		c.limitSpace()
+		c.Start(c.away, c.disk)
+		time.Sleep(10 * time.Second)
+		if now := c.segments(); len(now) < len(had) || !slices.Equal(now[:len(had)], had) {
+			t.Errorf("the follower has given up its segments")
+		}
+		c.Start(third, fs)
+		time.Sleep(time.Minute)
+		c.expectEqualReplicas()
+	})
+}

@@ -73,7 +73,7 @@ func (s *sender) send(ctx context.Context) (upTo uint64, err error) {
 	case <-ctx.Done():
 		return 0, ctx.Err()
 	}
-	peer, err := s.askBase(ctx, s.stream, server)
+	peer, err := s.askBase(ctx, server)
 	if err != nil {
 		return 0, err
 	}
@@ -89,7 +89,7 @@ func (s *sender) chooseSlots(ctx context.Context, server consensus.Node) (chan s
 	small, err := s.isSmall(nil)
 	if err == nil && !small {
 		var peer *baseResponse
-		if peer, err = s.askBase(ctx, s.stream, server); err == nil {
+		if peer, err = s.askBase(ctx, server); err == nil {
 			small, err = s.isSmall(peer.Has)
 		}
 	}

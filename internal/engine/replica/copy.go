@@ -186,15 +186,16 @@ func (c *Reading) End() (at journal.Position, rest []byte, err error) {
 // Copy is the state of another server's replica, next to the files of this one. Unless stated otherwise, it may be used
 // by a different goroutine than the replica.
 type Copy struct {
-	partial bool           // it shares the replica's segments
-	since   uint64         // see Base.Index; for a partial copy, the replica's last command
-	owner   consensus.Node // the replica
-	options store.Options
-	store   *store.Store // nil until something is added
-	over    bool
-	failed  bool // for a reason other than lack of space
-	suspect bool // the replica is offline, and FindDamage has not read its files yet
-	damaged []string
+	partial  bool           // it shares the replica's segments
+	since    uint64         // see Base.Index; for a partial copy, the replica's last command
+	owner    consensus.Node // the replica
+	options  store.Options
+	store    *store.Store // nil until something is added
+	over     bool
+	failed   bool // for a reason other than lack of space
+	suspect  bool // the replica is offline, and FindDamage has not read its files yet
+	damaged  []string
+	madeRoom bool
 
 	// the replica's
 	paused    bool // nothing is being added, and the copy belongs to the replica's goroutine
@@ -229,7 +230,7 @@ func (r *Replica) BeginCopy(base *Base, since uint64) (*Copy, error) {
 		since = base.Index
 	}
 	if c := r.copying; c != nil {
-		c.paused, c.resumed = false, true
+		c.paused, c.resumed, c.madeRoom = false, true, false
 	} else {
 		r.copying = &Copy{owner: r.o.Number, partial: base != nil, since: since, options: r.storeOptions(), suspect: r.state == Offline}
 	}

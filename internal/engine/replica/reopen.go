@@ -15,7 +15,7 @@ import (
 // IsDamage reports whether a replica is offline because its files do not contain what was written to them, or its log
 // does not continue from them. A copy repairs that.
 func IsDamage(err error) bool {
-	return errors.As(err, new(*store.DamageError)) || errors.As(err, new(*journal.LostError))
+	return errors.As(err, new(*store.DamageError)) || errors.As(err, new(*journal.LostError)) || errors.Is(err, errMadeRoom)
 }
 
 // IsFault reports whether a replica is offline because an operation on a file has failed. It may succeed later.

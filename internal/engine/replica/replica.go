@@ -79,6 +79,8 @@ type Replica struct {
 	Store     *store.Store
 	Machine   *stream.Machine
 	Consumers Consumers
+	// Spare is set if the sender of the next copy has reported that a majority has the stream without this replica.
+	Spare bool
 
 	applied   journal.Position // of the last command
 	digests   digests
