@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"time"
 
-	"dunlin/internal/core/meta"
 	"dunlin/internal/engine/consensus"
 	"dunlin/internal/engine/peerrpc"
 	"dunlin/internal/proto/sysapi"
@@ -100,25 +99,9 @@ func (e *Engine) ClusterHealth(metaOnly bool) *sysapi.HealthFault {
 	if metaOnly {
 		return nil
 	}
-	if why := g.Losses.MissingReplicas(func(a *meta.Assignment) bool { return e.Serves(a.Account) && e.env.Partition(a.ID) == nil }); why != "" {
+	leaders, why := e.surveyReplicas(g) // the leaders have to confirm that this server's replicas are current
+	if why != "" {
 		return fault("%s", why)
-	}
-	leaders := map[consensus.Node]bool{} // they have to confirm that this server's replicas are current
-	for _, t := range e.env.Enabled() {
-		for _, p := range t.Partitions() {
-			if p.Replicated() && p.Fault() != nil { // its leader only knows that the log is complete
-				return fault("JetStream stream '%s > %s' is not current", t.Account.Name, p.Name)
-			}
-			log := p.Log()
-			if log == nil || p.IsLeader() {
-				continue
-			}
-			leader := log.Leader()
-			if leader == 0 {
-				return fault("JetStream stream '%s > %s' is not current", t.Account.Name, p.Name)
-			}
-			leaders[log.Server(leader)] = true
-		}
 	}
 	var behind []string
 	peerrpc.Ask(ctx, e.env.Net, e.env.Net.Others(), behindCall[bool]{true}, func(from consensus.Node, f *behindCall[[]string]) bool {

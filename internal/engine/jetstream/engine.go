@@ -101,6 +101,9 @@ type Engine struct {
 	member  *metagroup.Member     // nil outside a cluster
 	unfit   atomic.Pointer[error] // the watchdog's last result
 
+	surveyed       atomic.Pointer[survey] // the last one that found no fault
+	accountChanges atomic.Uint64          // counts the calls of Enable
+
 	changing  longLock // held while accounts or the metadata open and close partitions
 	reserving longLock // held outside a cluster while a stream reserves space
 }
@@ -222,6 +225,7 @@ func (e *Engine) Close() (err error) {
 func (e *Engine) Enable(acc *account.Account, limits *jsapi.AccountLimits) error {
 	e.changing.Lock()
 	defer e.changing.Unlock()
+	defer e.accountChanges.Add(1)
 	old := e.env.Tenant(acc.Name)
 	if old != nil && (old.Limits() == nil) == (limits == nil) {
 		old.Quota.SetLimits(limits)

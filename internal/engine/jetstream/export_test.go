@@ -2,3 +2,6 @@ package jetstream
 
 // SaveVotes writes the file of the votes, as a long journal would cause.
 func (e *Engine) SaveVotes() error { return e.env.Net.Votes.Save() }
+
+// LastSurvey identifies the last time that a health check has visited all streams.
+func (e *Engine) LastSurvey() any { return e.surveyed.Load() }

@@ -123,6 +123,7 @@ func (p *Partition) Changed(before, now replica.State, err error) {
 		}
 		p.ended = jsapi.ErrStreamOfflineReason.With(p.env.PublicText(err))
 		p.fault.Store(p.ended)
+		p.listing.noteChange()
 		p.env.scheduler.Set(p, 0)
 		p.repairer.begin(err)
 	}
@@ -160,6 +161,7 @@ func (p *Partition) freeze(err error) {
 	}
 	why := p.env.storeError(err)
 	p.fault.Store(why)
+	p.listing.noteChange()
 	p.replica.Fail(err)
 	if p.Replicated() { // the others continue, and what is here becomes stale
 		p.directGets.stop()

@@ -22,8 +22,8 @@ type listing struct {
 	unsettled, unaudited, resized atomic.Bool
 }
 
-// noteChange records that the partition was opened or closed, or has another leader or assignment. It may be called
-// under any lock.
+// noteChange records that the partition was opened, closed or stopped, or has another leader or assignment. It may be
+// called under any lock.
 func (l *listing) noteChange() {
 	if w := &l.p.env.worklists; l.p.env.Net != nil {
 		w.changes.Add(1)
@@ -40,7 +40,7 @@ func (l *listing) noteApplied() {
 	}
 }
 
-// Changes is a number that increases whenever a partition is opened or closed, or gets another leader or assignment.
+// Changes is a number that increases whenever a partition is opened, closed or stopped, or its leader or assignment changes.
 func (e *Env) Changes() uint64 { return e.worklists.changes.Load() }
 
 // IsOpen reports whether a partition is the one that this server has for its stream.
