@@ -39,6 +39,7 @@ func (e *Engine) joinCluster(r recovery, report *journal.Report) error {
 	e.env.Join(n, m)
 	e.api.Join(m)
 	peerrpc.Serve(n, "behind", e.answerBehind)
+	peerrpc.Serve(n, "stranded", e.answerStranded)
 	stored := newStoredExchange(e.env)
 	peerrpc.Serve(n, "stored", stored.receive)
 	e.tasks.Go("stored bytes", stored.run)

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"dunlin/internal/base/disk"
 	"dunlin/internal/core/meta"
@@ -14,6 +15,7 @@ import (
 	"dunlin/internal/engine/journal"
 	"dunlin/internal/engine/metagroup"
 	"dunlin/internal/engine/partition"
+	"dunlin/internal/engine/peerrpc"
 	"dunlin/internal/engine/replica"
 	"dunlin/internal/proto/jsapi"
 )
@@ -42,7 +44,10 @@ func (e *Engine) hasFiles(id journal.ID) bool {
 // replica keeps its number: nobody else relies on its votes.
 func (rc *reconciler) claim(ctx context.Context, g *metagroup.Group, id journal.ID) error {
 	want := g.Stream(id)
-	if want == nil || want.Deleted || want.Move != nil || len(want.Replicas) != 1 || !g.IsRemoved(want.Replicas[0].Server) {
+	if want != nil && !want.Deleted && want.Move != nil {
+		return rc.claimMoving(ctx, g, want)
+	}
+	if want == nil || want.Deleted || len(want.Replicas) != 1 || !g.IsRemoved(want.Replicas[0].Server) {
 		return nil
 	}
 	only, _ := g.Losses.Predecessor(want)
@@ -68,9 +73,76 @@ func (rc *reconciler) claim(ctx context.Context, g *metagroup.Group, id journal.
 	return g.PutStream(next)
 }
 
+// claimMoving is claim for a stream whose only replica was moving or being scaled up. It does not wait for the removal of
+// the predecessor, because that waits for the stream to have a leader.
+func (rc *reconciler) claimMoving(ctx context.Context, g *metagroup.Group, want *meta.Assignment) error {
+	have := rc.catalog.Get(want.ID)
+	if len(want.Move.From) != 1 || !rc.isInherited(have) || !have.SameOrigin(want) {
+		return nil
+	}
+	only := want.Move.From[0]
+	if had := have.ReplicaOn(only.Server); had == nil || *had != only || !g.Losses.Precedes(only.Server) {
+		return nil
+	}
+	term, stranded := rc.askStranded(ctx, want, only)
+	if !stranded {
+		return metagroup.ErrNoQuorum // it is tried again, unless the stream continues by itself
+	}
+	if have.InitialVoters != nil {
+		if err := rc.env.Net.Groups.Reinstate(ctx, want.ID, only.Number); err != nil {
+			return err
+		}
+	}
+	vote, _ := rc.env.Net.Votes.Of(want.ID, only.Number)
+	return g.PutStream(g.Losses.RestartMove(want, max(term, vote.Term)))
+}
+
+// strandedCall asks whether a server is down, and a stream has no voter without it as far as the asked server knows.
+type strandedCall struct {
+	Stream journal.ID     `json:"stranded"`
+	Server consensus.Node `json:"without"`
+}
+
+type strandedResponse struct {
+	Stranded bool   `json:"is_stranded,omitempty"`
+	Term     uint64 `json:"term,omitempty"`
+}
+
+// askStranded reports whether all other servers of a stream confirm that only one replica votes, and that its server is
+// down. This server cannot tell, because namesakes refuse routes to each other. term is the highest one that they know.
+func (rc *reconciler) askStranded(ctx context.Context, a *meta.Assignment, only meta.ReplicaRef) (term uint64, stranded bool) {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	var others []consensus.Node
+	for _, c := range slices.Concat(a.Replicas, a.Leaving) {
+		if c != only && c.Server != rc.env.Net.Self {
+			others = append(others, c.Server)
+		}
+	}
+	open := len(others)
+	peerrpc.Ask(ctx, rc.env.Net, others, strandedCall{a.ID, only.Server}, func(_ consensus.Node, r *strandedResponse) bool {
+		if term = max(term, r.Term); r.Stranded {
+			open--
+		}
+		return !r.Stranded
+	})
+	return term, open == 0
+}
+
+func (e *Engine) answerStranded(_ consensus.Node, q *strandedCall) strandedResponse {
+	p := e.env.Partition(q.Stream)
+	if p == nil || p.Log() == nil || e.env.Net.IsUp(q.Server) {
+		return strandedResponse{}
+	}
+	status, servers := p.Log().Status(), p.Assignment().Locations()
+	elsewhere := func(n consensus.Node) bool { return servers[n] != q.Server }
+	return strandedResponse{!slices.ContainsFunc(slices.Concat(status.Members.Voters, status.Members.Outgoing), elsewhere), status.Term}
+}
+
 // inherit decides about an inherited stream. It returns what reconcile should assume that the catalog has, or done if
 // there is nothing more to do for now. The caller holds changing.
 func (rc *reconciler) inherit(g *metagroup.Group, have, want *meta.Assignment) (next *meta.Assignment, done bool, err error) {
+	self := rc.env.Net.Self
 	former, decided := g.Losses.Predecessor(have)
 	switch {
 	case !decided:
@@ -82,6 +154,8 @@ func (rc *reconciler) inherit(g *metagroup.Group, have, want *meta.Assignment) (
 		return have, false, nil
 	case want == nil && !g.Wrote(have): // a rescue has lost the stream's creation
 		return nil, true, nil
+	case former != nil && want != nil && want.ContinuesFrom(have.MovedTo(former.Server, self), self): // see claimMoving
+		return have.MovedTo(former.Server, self), false, nil
 	case former == nil || want == nil || !have.SameOrigin(want):
 		return nil, false, rc.retire(have)
 	case want.Deleted:
@@ -91,7 +165,7 @@ func (rc *reconciler) inherit(g *metagroup.Group, have, want *meta.Assignment) (
 	if want.Move != nil {
 		had = want.Move.From
 	}
-	switch mine := want.ReplicaOn(rc.env.Net.Self); {
+	switch mine := want.ReplicaOn(self); {
 	case mine != nil && mine.Number == former.Number: // see claim
 		return have.MovedTo(former.Server, mine.Server), false, nil
 	case len(had) == 1 && had[0].Number == former.Number: // these files are all there is
