@@ -228,10 +228,12 @@ func TestAllDamagedFilesAreKept(t *testing.T) {
 }
 
 // limitSpace leaves the follower less than half of the space that a stream of 600 messages needs.
-func (c *lagging) limitSpace() {
+func (c *lagging) limitSpace() (size int64) {
 	used := 0
 	streamtest.EachFile(c.T, c.disk, "js", func(_ string, content []byte) { used += len(content) })
-	c.disk.SetSpace(int64(used) + 290*messageBytes)
+	size = int64(used) + 290*messageBytes
+	c.disk.SetSpace(size)
+	return size
 }
 
 // TestCatchingUpWithoutRoomForTwoCopies: the stream keeps its latest 600 messages, so most or all of the follower's are
@@ -243,12 +245,14 @@ func TestCatchingUpWithoutRoomForTwoCopies(t *testing.T) {
 				c := newLagging(t, 600)
 				c.publish(missed)
 				c.Expect("$JS.API.STREAM.PURGE.S", `{"keep":600}`, `"success":true`)
-				c.limitSpace()
+				size := c.limitSpace()
 				needed := min(missed, 600) * messageBytes
 				sent, blocked := c.countSent(needed * 3 / 4)
 				c.Start(c.away, c.disk)
 				time.Sleep(5 * time.Second)
-				c.Start(c.away, c.Kill(c.away))
+				c.disk = c.Kill(c.away)
+				c.disk.SetSpace(size)
+				c.Start(c.away, c.disk)
 				blocked.Store(false)
 				time.Sleep(time.Minute)
 				c.expectEqualReplicas()
@@ -278,6 +282,29 @@ func TestNeededReplicaKeepsItsFiles(t *testing.T) {
 		}
 		c.Start(third, fs)
 		time.Sleep(time.Minute)
+		c.expectEqualReplicas()
+	})
+}
+
+// TestPowerFailsWhileCatchingUp cuts the follower's power again and again, each time a little later after its start.
+func TestPowerFailsWhileCatchingUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newLagging(t, 600)
+		c.publish(500)
+		c.Expect("$JS.API.STREAM.PURGE.S", `{"keep":600}`, `"success":true`)
+		size := c.limitSpace()
+		for changes := 1; c.Snapshots.Load() == 0; changes += 3 {
+			if changes > 300 {
+				t.Fatal("the follower makes no progress")
+			}
+			c.Start(c.away, c.disk)
+			c.disk.CrashAt(c.disk.Changes() + changes)
+			time.Sleep(20 * time.Second)
+			c.disk = c.Kill(c.away)
+			c.disk.SetSpace(size)
+		}
+		c.Start(c.away, c.disk)
+		time.Sleep(20 * time.Second)
 		c.expectEqualReplicas()
 	})
 }

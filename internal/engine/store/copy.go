@@ -113,9 +113,13 @@ func (s *Store) AppendRest(dst []byte, w *Watch) ([]byte, error) {
 // distance from the end of the previous one, and its length minus one. The next round begins with next.
 func (s *Store) AppendGaps(dst []byte, from uint64) (_ []byte, next uint64, err error) {
 	dst, last := binary.AppendUvarint(dst, from), from
-	next, err = s.GapsIn(from, func(from, to uint64) {
+	add := func(from, to uint64) {
 		dst, last = binary.AppendUvarint(binary.AppendUvarint(dst, from-last), to-from), to
-	})
+	}
+	if front := max(from, 1); front < s.state.First { // the copy may need their space before Settle
+		add(front, s.state.First-1)
+	}
+	next, err = s.GapsIn(from, add)
 	return dst, next, err
 }
 
