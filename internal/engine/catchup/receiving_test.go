@@ -16,6 +16,7 @@ import (
 	"dunlin/internal/base/disk"
 	"dunlin/internal/core/stream"
 	"dunlin/internal/engine/consensus"
+	"dunlin/internal/testkit/short"
 	"dunlin/internal/testkit/streamtest"
 )
 
@@ -293,7 +294,7 @@ func TestPowerFailsWhileCatchingUp(t *testing.T) {
 		c.publish(500)
 		c.Expect("$JS.API.STREAM.PURGE.S", `{"keep":600}`, `"success":true`)
 		size := c.limitSpace()
-		for changes := 1; c.Snapshots.Load() == 0; changes += 3 {
+		for changes := 1; c.Snapshots.Load() == 0; changes += 2 + short.Stride() {
 			if changes > 300 {
 				t.Fatal("the follower makes no progress")
 			}

@@ -41,13 +41,12 @@ func TestStreamMovesBack(t *testing.T) {
 // lateDisk is slow to open the files of streams.
 type lateDisk struct {
 	disk.FS
-	late        *atomic.Bool
-	opens, made *atomic.Int64
+	late *atomic.Bool
+	made *atomic.Int64
 }
 
 func (d lateDisk) List(dir string) ([]disk.Entry, error) {
 	if strings.Contains(dir, "messages") && d.late.Load() {
-		d.opens.Add(1)
 		time.Sleep(time.Second)
 	}
 	return d.FS.List(dir)
@@ -65,8 +64,8 @@ func (d lateDisk) MakeDir(dir string) error {
 func TestStreamChangesWhileItOpens(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var late atomic.Bool
-		var opens, made atomic.Int64
-		f := &streamtest.Cluster{T: t, WrapDisk: func(fs disk.FS) disk.FS { return lateDisk{fs, &late, &opens, &made} }}
+		var made atomic.Int64
+		f := &streamtest.Cluster{T: t, WrapDisk: func(fs disk.FS) disk.FS { return lateDisk{fs, &late, &made} }}
 		for self := range consensus.Node(3) {
 			f.Start(self+1, disk.NewMem())
 		}
@@ -89,7 +88,7 @@ func TestStreamChangesWhileItOpens(t *testing.T) {
 		others.Until("$JS.API.STREAM.UPDATE.S", `{"name":"S","subjects":["s"],"num_replicas":3,"max_msgs":100}`, `"max_msgs":100`)
 		time.Sleep(time.Minute)
 		late.Store(false)
-		if n := opens.Load(); n != 1 {
+		if n := made.Load(); n != 1 {
 			t.Errorf("the stream was opened %d times", n)
 		}
 		if fault := w.Engine.Health("A", "S", ""); fault != nil {

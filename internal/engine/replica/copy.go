@@ -291,7 +291,7 @@ func (c *Copy) Add(messages []byte) error {
 	if err == nil {
 		err = c.store.AddRecords(messages)
 	}
-	if err == nil && c.owner != 0 && c.store.ProgressDue() {
+	if err == nil && c.owner != 0 && c.store.Progress().Due() {
 		err = c.saveProgress()
 	}
 	return c.note(err)

@@ -10,7 +10,7 @@ import (
 // only its transfer had been interrupted. It belongs to the number of its replica, which changes when a rescue gives the
 // stream another history.
 
-func (c *Copy) saveProgress() error { return c.store.SaveProgress(uint64(c.owner), c.since) }
+func (c *Copy) saveProgress() error { return c.store.Progress().Save(uint64(c.owner), c.since) }
 
 // suspend closes an unfinished copy, and leaves it for the next start.
 func (c *Copy) suspend() error {
@@ -41,9 +41,9 @@ func (c *Copy) attach(r *Replica, err error) {
 		r.copying, c.suspect = c, true
 	case err != nil: // the next attempt finds it again
 		_ = c.store.Close() // nothing was written
-	case c.store.Shares() && c.since != r.applied.Index: // the replica has gone on by itself
+	case c.store.Progress().Shares() && c.since != r.applied.Index: // the replica has gone on by itself
 		_ = c.Discard() // the next start removes what is left
 	default:
-		r.copying, c.partial = c, c.store.Shares()
+		r.copying, c.partial = c, c.store.Progress().Shares()
 	}
 }

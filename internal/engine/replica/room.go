@@ -41,7 +41,7 @@ func (c *Copy) MakeRoom(r *Replica) error {
 	if err := c.open(); err != nil {
 		return err
 	}
-	if names, err := c.store.Superseded(); len(names) == 0 {
+	if names, err := c.store.Progress().Superseded(); len(names) == 0 {
 		return err
 	}
 	c.partial = false // nothing else changes the shared segments any more
@@ -49,7 +49,7 @@ func (c *Copy) MakeRoom(r *Replica) error {
 	if err := c.setAside(r); err != nil {
 		return err
 	}
-	names, err := c.store.Superseded()
+	names, err := c.store.Progress().Superseded()
 	for _, name := range names {
 		err = errors.Join(err, disk.Remove(c.options.FS, name))
 	}

@@ -128,7 +128,7 @@ func (s *Store) AppendGaps(dst []byte, from uint64) (_ []byte, next uint64, err 
 const copySpan = 1 << 32
 
 // copyKind ends the name of a file with the number before the copy's first file. It distinguishes a copy that was
-// interrupted from a store that has lost its state. It is empty until [Store.SaveProgress].
+// interrupted from a store that has lost its state. It is empty until [Progress.Save].
 const copyKind = "copy"
 
 // Beside opens an empty store in the folder of another one, which may be in use or damaged. The first checkpoint

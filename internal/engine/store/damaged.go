@@ -25,7 +25,7 @@ func FindDamage(ctx context.Context, opts Options) (names []string, err error) {
 		return appendDamaged(nil, err)
 	}
 	for i, g := range s.segments {
-		if names, err = appendDamaged(names, s.verifySegment(ctx, i, g, segments)); err != nil {
+		if names, err = appendDamaged(names, verifySegment(ctx, s, i, g, segments)); err != nil {
 			return nil, err
 		}
 	}
@@ -33,7 +33,7 @@ func FindDamage(ctx context.Context, opts Options) (names []string, err error) {
 }
 
 // verifySegment returns the first error in a segment.
-func (s *Store) verifySegment(ctx context.Context, i int, g *segment, found map[uint64]int64) error {
+func verifySegment(ctx context.Context, s *Store, i int, g *segment, found map[uint64]int64) error {
 	if err := s.openSegment(i, g, found); err != nil {
 		return err
 	}

@@ -159,10 +159,10 @@ func (s *Store) readStates(numbers []uint64, saved *Saved) error {
 // confirmed.
 func (s *Store) readState(number uint64, saved *Saved) error {
 	s.log.number = number
-	return s.readBlocks(s.statePath(number), saved)
+	return readBlocks(s, s.statePath(number), saved)
 }
 
-func (s *Store) readBlocks(name string, saved *Saved) error {
+func readBlocks(s *Store, name string, saved *Saved) error {
 	f, err := s.opts.FS.Open(name)
 	if err != nil {
 		return err

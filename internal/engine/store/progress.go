@@ -16,23 +16,31 @@ import (
 // An unfinished copy survives a restart. Its file NUMBER.copy then has the format of a state with one block, whose only
 // part names the owner of the copy. Unlike a checkpoint, it does not replace the store next to the copy.
 
-// progress decides when a copy is saved.
-type progress struct {
+// Progress is what an unfinished copy has so far.
+type Progress struct {
+	s     *Store
 	added int // bytes of messages since it was last saved
 	size  int // of what was written then
+}
+
+// Progress is only for a store from Beside, Onto or Resume.
+func (s *Store) Progress() *Progress {
+	s.progress.s = s
+	return &s.progress
 }
 
 // progressShare is how many times larger than the saved state the messages between two saves are, at least.
 const progressShare = 8
 
-// ProgressDue reports whether enough was added to a copy to call SaveProgress: a segment, or more with many subjects.
-func (s *Store) ProgressDue() bool {
-	return s.progress.added >= max(s.opts.SegmentBytes, progressShare*s.progress.size)
+// Due reports whether enough was added to a copy to call Save: a segment, or more with many subjects.
+func (p *Progress) Due() bool {
+	return p.added >= max(p.s.opts.SegmentBytes, progressShare*p.size)
 }
 
-// SaveProgress makes the messages of a copy durable, so that Resume finds them. After an error, the copy has to be
+// Save makes the messages of a copy durable, so that Resume finds them. After an error, the copy has to be
 // discarded.
-func (s *Store) SaveProgress(owner, since uint64) error {
+func (p *Progress) Save(owner, since uint64) error {
+	s := p.s
 	for _, g := range s.segments {
 		err := s.flush(g)
 		if err == nil && g.unsync {
@@ -48,11 +56,11 @@ func (s *Store) SaveProgress(owner, since uint64) error {
 	}
 	body := packed.AppendBytes(s.save(binary.AppendUvarint(nil, since), true), binary.AppendUvarint(nil, owner))
 	text := append([]byte(stateMagic), encodeBlock(body)...)
-	s.progress = progress{size: len(text)}
+	p.added, p.size = 0, len(text)
 	return disk.Replace(s.opts.FS, s.copyPath(), text)
 }
 
-// Resume opens the unfinished copy in a folder as of its last SaveProgress. It returns nil if there is none. A copy that
+// Resume opens the unfinished copy in a folder as of its last [Progress.Save]. It returns nil if there is none. A copy that
 // has another owner, or whose files are incomplete, is removed.
 func Resume(opts Options, owner uint64) (_ *Store, since uint64, err error) {
 	list, err := opts.FS.List(opts.Dir)
@@ -77,7 +85,7 @@ func Resume(opts Options, owner uint64) (_ *Store, since uint64, err error) {
 	}
 	s, saved := newStore(opts), &Saved{}
 	s.copy = begin
-	if err = s.readBlocks(s.copyPath(), saved); err == nil {
+	if err = readBlocks(s, s.copyPath(), saved); err == nil {
 		err = s.openSegments(segments)
 	}
 	switch {
@@ -99,12 +107,13 @@ func Resume(opts Options, owner uint64) (_ *Store, since uint64, err error) {
 }
 
 // Shares reports whether a copy uses segments of the store next to it.
-func (s *Store) Shares() bool {
-	return slices.ContainsFunc(s.segments, func(g *segment) bool { return g.number < s.copy })
+func (p *Progress) Shares() bool {
+	return slices.ContainsFunc(p.s.segments, func(g *segment) bool { return g.number < p.s.copy })
 }
 
 // Superseded lists the segments of the store next to a copy that the copy does not use.
-func (s *Store) Superseded() (names []string, err error) {
+func (p *Progress) Superseded() (names []string, err error) {
+	s := p.s
 	list, err := s.opts.FS.List(s.opts.Dir)
 	_, segments := indexFiles(list)
 	for _, g := range s.segments {

@@ -70,7 +70,7 @@ type Store struct {
 	segments []*segment // by sequence; messages are appended to the last one
 	number   uint64     // of the newest segment
 	copy     uint64     // the number before a copy's first file, otherwise 0
-	progress progress   // of a copy
+	progress Progress   // of a copy
 
 	removed removed
 	purged  purged
