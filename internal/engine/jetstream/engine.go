@@ -95,7 +95,7 @@ type Engine struct {
 	journal *journal.Journal
 	found   []journal.Found // the groups that had commands in the journal, until Settle
 	catalog *catalog.Catalog
-	witness witness
+	ledger  ledger
 	env     *partition.Env
 	api     *streamapi.API
 	member  *metagroup.Member     // nil outside a cluster
@@ -130,7 +130,7 @@ func Open(o Options) (*Engine, error) {
 	if err != nil {
 		return nil, errors.Join(err, e.lock.Close())
 	}
-	e.witness.e = e
+	e.ledger.e = e
 	e.env = e.newEnv()
 	e.api = streamapi.New(streamapi.Options{Env: e.env, Directory: e.directory, Strict: o.Strict, Requests: o.Requests})
 	if err := e.open(); err != nil {
@@ -152,7 +152,7 @@ func (e *Engine) newEnv() *partition.Env {
 	env := partition.NewEnv(partition.Options{
 		Server: o.Server, ID: o.ID, Version: o.Version, Domain: o.Domain, Dir: o.Dir, Log: o.Log, Tasks: e.tasks, Clock: now, Quota: q,
 		SyncInterval: o.SyncInterval, BufferedBytes: o.BufferedBytes, BufferedMsgs: o.BufferedMsgs,
-		SegmentBytes: o.SegmentBytes, RemoveMsgs: o.RemoveMsgs, CheckpointBytes: checkpoint, Witness: &e.witness,
+		SegmentBytes: o.SegmentBytes, RemoveMsgs: o.RemoveMsgs, CheckpointBytes: checkpoint, Ledger: &e.ledger,
 	})
 	q.Disk.Filled, q.Disk.Reclaim = env.AdviseDiskFull, env.Reclaim
 	return env
@@ -214,7 +214,7 @@ func (e *Engine) Close() (err error) {
 	for _, t := range tenants {
 		err = errors.Join(err, t.Stop())
 	}
-	e.witness.save()
+	e.ledger.save()
 	err = errors.Join(err, e.lock.Close())
 	disk.CloseIdle()
 	return err

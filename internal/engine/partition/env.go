@@ -41,11 +41,11 @@ type Options struct {
 	RemoveMsgs      uint64 // how many messages one command removes at most; 0: the default
 	CheckpointBytes int64  // a checkpoint is due after this many bytes
 
-	Log     *slog.Logger
-	Tasks   *task.Group
-	Clock   *clock.Clock
-	Quota   *quota.Server
-	Witness replica.Witness
+	Log    *slog.Logger
+	Tasks  *task.Group
+	Clock  *clock.Clock
+	Quota  *quota.Server
+	Ledger replica.Ledger
 }
 
 // Metadata is what partitions need to know about the cluster's list of streams.
@@ -215,7 +215,7 @@ func (e *Env) ReplicaOptions(a *meta.Assignment) replica.Options {
 	}
 	return replica.Options{
 		ID: a.ID, Name: a.Config.Name, Config: a.Config, Number: number, FS: e.Quota.Files, Dir: catalog.MessagesDir(e.Dir, a.ID), SegmentBytes: e.SegmentBytes,
-		Journal: e.Journal, SyncInterval: e.SyncInterval > 0, Tasks: e.Tasks, Writers: e.writers, Log: e.Log, Checkpointed: checkpointed, Witness: e.Witness,
+		Journal: e.Journal, SyncInterval: e.SyncInterval > 0, Tasks: e.Tasks, Writers: e.writers, Log: e.Log, Checkpointed: checkpointed, Ledger: e.Ledger,
 	}
 }
 

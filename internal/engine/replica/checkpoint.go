@@ -158,8 +158,8 @@ func noteCheckpoint(r *Replica, upTo uint64) {
 	r.o.Checkpointed = max(r.o.Checkpointed, upTo)
 	if log, ok := r.Log.(*consensus.Log); ok {
 		log.NoteCheckpoint(upTo)
-	} else if r.o.Witness != nil && upTo > 0 && r.Durable() {
-		r.o.Witness.NoteCheckpoint(r.o.ID)
+	} else if r.o.Ledger != nil && upTo > 0 && r.Durable() {
+		r.o.Ledger.NoteCheckpoint(r.o.ID)
 	}
 }
 

@@ -39,8 +39,8 @@ type Options struct {
 	// Checkpointed is the index of the last checkpoint that the replica is known to have written. Files with less are
 	// damaged, unless the log still has the difference.
 	Checkpointed uint64
-	// Witness does the same for a stream whose log is the journal. It may be nil.
-	Witness Witness
+	// Ledger does the same for a stream whose log is the journal. It may be nil.
+	Ledger Ledger
 
 	// Restored is the content of a new stream in memory; nil: it is empty.
 	Restored *Restoration
@@ -50,8 +50,8 @@ type Options struct {
 	Log     *slog.Logger
 }
 
-// Witness remembers, outside the files of streams, which of them have written a checkpoint.
-type Witness interface {
+// Ledger remembers, outside the files of streams, which of them have written a checkpoint.
+type Ledger interface {
 	NoteCheckpoint(journal.ID)
 	HasCheckpoint(journal.ID) bool
 }
@@ -104,7 +104,7 @@ type Replica struct {
 // Open opens the replica, and applies its log to the end. See the package's description of the recovery. After an
 // error, the result can still be deleted.
 func Open(o Options, host Host) (*Replica, error) {
-	if o.Join == nil && o.Witness != nil && o.Witness.HasCheckpoint(o.ID) {
+	if o.Join == nil && o.Ledger != nil && o.Ledger.HasCheckpoint(o.ID) {
 		o.Checkpointed = max(o.Checkpointed, 1)
 	}
 	r := &Replica{o: o, host: host}
