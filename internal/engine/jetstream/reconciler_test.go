@@ -102,8 +102,8 @@ func TestStreamChangesWhileItOpens(t *testing.T) {
 func TestDeletedStreamStaysAway(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var late atomic.Bool
-		var opens, made atomic.Int64
-		f := &streamtest.Cluster{T: t, WrapDisk: func(fs disk.FS) disk.FS { return lateDisk{fs, &late, &opens, &made} }}
+		var made atomic.Int64
+		f := &streamtest.Cluster{T: t, WrapDisk: func(fs disk.FS) disk.FS { return lateDisk{fs, &late, &made} }}
 		for self := range consensus.Node(3) {
 			f.Start(self+1, disk.NewMem())
 		}
