@@ -2,6 +2,7 @@ package server_test
 
 import (
 	"testing"
+	"time"
 
 	"dunlin/internal/testkit"
 	"dunlin/internal/testkit/topo"
@@ -41,7 +42,10 @@ func TestLinksCarryTheLargestMessage(t *testing.T) {
 			if err := sub.SetPendingLimits(-1, -1); err != nil {
 				t.Fatal(err)
 			}
-			testkit.WantResponse(t, sender, "large", "", "")
+			testkit.Eventually(t, "the subscription is known", func() bool {
+				_, err := sender.Request("large", nil, time.Second)
+				return err == nil
+			})
 			if _, err := sender.Request("large", make([]byte, size), testkit.Patience); err != nil {
 				t.Error(err)
 			}
