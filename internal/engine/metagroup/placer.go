@@ -250,7 +250,7 @@ func (pl *Placer) restoreReplicaCounts() {
 	for _, old := range Query(pl.g, (*meta.State).Degraded) {
 		lost := pl.removedServers(old)
 		rescued := old.Rescue != nil && old.Move == nil && len(old.Replicas) < old.Config.Replicas
-		if !rescued && (lost == nil || 2*len(lost) >= len(old.Replicas)) { // without a majority, see Losses.WithoutLost
+		if !rescued && (lost == nil || !pl.keepsMajority(old)) { // without a majority, see Losses.WithoutLost
 			continue
 		}
 		if _, err := pl.g.Revise(old, pl.passToSuccessors); errors.Is(err, meta.ErrServerFull) {
@@ -259,6 +259,16 @@ func (pl *Placer) restoreReplicaCounts() {
 			}) // it is tried again soon
 		}
 	}
+}
+
+// keepsMajority reports whether a stream can have a leader without the removed servers. While it moves, the votes may
+// still be with its earlier replicas.
+func (pl *Placer) keepsMajority(a *meta.Assignment) bool {
+	keeps := func(replicas []meta.ReplicaRef) bool {
+		left := slices.DeleteFunc(slices.Clone(replicas), func(c meta.ReplicaRef) bool { return pl.g.IsRemoved(c.Server) })
+		return 2*len(left) > len(replicas)
+	}
+	return keeps(a.Replicas) || a.Move != nil && keeps(a.Move.From)
 }
 
 // removedServers are the removed servers that should have replicas of a stream.
