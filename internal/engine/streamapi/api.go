@@ -43,6 +43,7 @@ func (a *API) Join(m *metagroup.Member) {
 	peerrpc.Serve(a.Env.Net, "streams", a.answerInfos)
 	peerrpc.Serve(a.Env.Net, "usage", a.answerUsage)
 	peerrpc.Serve(a.Env.Net, "creator", a.answerCreator)
+	a.Env.Tasks.Go("fence terms of the meta leader", a.fenceMetaTerms)
 }
 
 // Add begins to answer the calls of an account.

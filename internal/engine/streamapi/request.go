@@ -29,6 +29,9 @@ type request struct {
 	restart  func()               // start; a field, because the table of calls cannot refer to itself
 	counted  bool                 // arrivedCalls has seen it
 	last     bool                 // this server only handles it because it was the last to lead the stream
+
+	// superseded, unless nil, reports whether another leader has changed the stream since the call was sent.
+	superseded func() bool
 }
 
 // calls are the API calls that this server supports. Each is answered exactly once, immediately or from a stream's
@@ -93,6 +96,8 @@ func (r *request) serve() {
 	do, inCluster := calls[to.Call], clusterCalls[to.Call]
 	g := s.group()
 	switch {
+	case r.superseded != nil && r.superseded():
+		r.fail(jsapi.ErrClusterNotAvail)
 	case to.Call == jsapi.AccountPurge:
 		r.purgeAccount()
 	case inCluster != nil && g != nil && (systemCalls[to.Call] || s.serves()):

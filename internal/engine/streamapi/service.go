@@ -29,6 +29,8 @@ type Service struct {
 	arrived arrivedCalls
 	infos   sharedInfos
 	standby standby
+
+	metaFence atomic.Pointer[sublist.Fence] // when this server last became the meta leader
 }
 
 // Deliver implements sublist.Sink for API calls.
@@ -140,6 +142,8 @@ func (s *Service) dispatch(to *jsapi.Address, m *wire.Msg, b *sublist.Batch) boo
 		return s.Pull(to, m, b)
 	case jsapi.DirectGet:
 		return s.DirectGet(to, m, b)
+	case jsapi.StreamDelete, jsapi.StreamUpdate:
+		return s.acceptChange(to, m, b)
 	case jsapi.StreamPurge, jsapi.ConsumerDelete, jsapi.ConsumerReset:
 		// An earlier leader may have executed its copy, and a second time would undo what clients have done since.
 		if p := s.Partition([]byte(to.Stream)); p != nil && p.PrecedesTerm(b) {

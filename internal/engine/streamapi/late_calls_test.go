@@ -1,0 +1,129 @@
+package streamapi_test
+
+import (
+	"encoding/binary"
+	"fmt"
+	"log/slog"
+	"net/url"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"dunlin/internal/engine/consensus"
+	"dunlin/internal/testkit"
+	"dunlin/internal/testkit/streamtest"
+	"dunlin/internal/testkit/topo"
+	"dunlin/server"
+)
+
+// TestLateDeleteAtAReplacedLeader: the others have executed a call and its repetition, and have created the stream again.
+func TestLateDeleteAtAReplacedLeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := streamtest.NewCluster(t)
+		f.Create(`{"name":"S","subjects":["s"],"num_replicas":3}`)
+		time.Sleep(5 * time.Second)
+		var old consensus.Node
+		for old = range f.MetaLeader().All() {
+		}
+		others := f.Subset(1+old%3, 1+(old+1)%3)
+		f.Mu.Lock()
+		f.Island = map[consensus.Node]int{old: 1}
+		f.Mu.Unlock()
+		for _, s := range others.All() {
+			s.Engine.Down(old)
+		}
+		time.Sleep(3 * time.Second)
+		others.Until("$JS.API.STREAM.DELETE.S", "", `"success":true`)
+		others.Create(`{"name":"S","subjects":["s"],"num_replicas":2}`)
+		others.Expect("s", "message", `"seq":1`)
+		if !f.All()[old].Engine.MetaGroup().IsLeader() {
+			t.Fatal("the old leader knows that it has been replaced")
+		}
+		f.All()[old].Ask("$JS.API.STREAM.DELETE.S", "")
+		f.All()[old].Ask("$JS.API.STREAM.DELETE.S", "")
+		synctest.Wait()
+		f.JoinIslands()
+		time.Sleep(10 * time.Second)
+		others.Expect("s", "message", `"seq":2`)
+	})
+}
+
+// TestLateUpdateAtAReplacedLeader: it knows the latest metadata, but not that the stream has another leader.
+func TestLateUpdateAtAReplacedLeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := streamtest.NewCluster(t)
+		f.Create(`{"name":"S","subjects":["s"],"num_replicas":3}`)
+		_, old := f.Expect("s", "message", `"seq":1`)
+		time.Sleep(5 * time.Second)
+		others, p := f.Subset(1+old%3, 1+(old+1)%3), f.All()[old].Engine.Partition("A", "S")
+		f.Mu.Lock()
+		f.Drop = func(to consensus.Node, frame []byte) bool {
+			return to == old && frame[0] == consensus.FrameKind && binary.LittleEndian.Uint64(frame[1:]) == uint64(p.ID)
+		}
+		f.Mu.Unlock()
+		for _, s := range others.All() {
+			s.Engine.Down(old)
+		}
+		time.Sleep(3 * time.Second)
+		others.Until("$JS.API.STREAM.UPDATE.S", `{"name":"S","subjects":["s"],"num_replicas":3,"max_msgs":100}`, `"max_msgs":100`)
+		time.Sleep(100 * time.Millisecond)
+		if !p.IsLeader() {
+			t.Fatal("the old leader knows that it has been replaced")
+		}
+		f.All()[old].Ask("$JS.API.STREAM.UPDATE.S", `{"name":"S","subjects":["s"],"num_replicas":3,"max_msgs":1}`)
+		time.Sleep(5 * time.Second)
+		others.Expect("$JS.API.STREAM.INFO.S", "", `"max_msgs":100`)
+	})
+}
+
+// TestLateDeleteAtANewLeader: n0 becomes the meta leader while its route from the client's server is stalled.
+func TestLateDeleteAtANewLeader(t *testing.T) {
+	var servers topo.Cluster
+	slow := topo.NewRelay(t)
+	for i := range 3 {
+		servers = append(servers, servers.Start(t, i, slog.LevelInfo, func(i int, o *server.Options) {
+			o.JetStream, o.StoreDir = true, t.TempDir()
+			o.SystemAccount, o.Accounts = "SYS", []*server.Account{{Name: "SYS"}}
+			o.Auth.NoAuthUser, o.Auth.Users = "plain", []*server.User{{Name: "plain", Password: "plain"}, {Name: "admin", Password: "admin", Account: "SYS"}}
+			if i == 1 {
+				slow.Aim(servers[0].ClusterAddr())
+				o.Cluster.Routes = []*url.URL{{Scheme: "nats-route", Host: slow.Addr().String()}}
+			}
+		}))
+		servers.WaitForRoutes(t, topo.DefaultRoutes)
+	}
+	admin, far, near := testkit.ConnectAs(t, servers[2], "admin"), testkit.JetStream(t, servers[1]), testkit.JetStream(t, servers[2])
+	lead := func(name string) {
+		testkit.Eventually(t, name+" is the meta leader", func() bool {
+			_, _ = admin.Request("$JS.API.META.LEADER.STEPDOWN", fmt.Appendf(nil, `{"placement":{"preferred":%q}}`, name), time.Second)
+			m, err := admin.Request("$SYS.REQ.SERVER.PING.JSZ", fmt.Appendf(nil, `{"server_name":%q,"leader_only":true}`, name), 200*time.Millisecond)
+			return err == nil && strings.Contains(string(m.Data), `"leader":"`+name)
+		})
+	}
+	create := func() {
+		testkit.Eventually(t, "there is a stream", func() bool {
+			_, err := near.CreateStream(t.Context(), jetstream.StreamConfig{Name: "S", Replicas: 3})
+			return err == nil
+		})
+	}
+	create()
+	lead("n2")
+	testkit.Eventually(t, "n1 knows the leader", func() bool { _, err := far.AccountInfo(t.Context()); return err == nil })
+	slow.Hold()
+	answers := testkit.Receive(t, far.Conn(), "answer")
+	if err := far.Conn().PublishRequest("$JS.API.STREAM.DELETE.S", "answer", nil); err != nil {
+		t.Fatal(err)
+	}
+	if got := answers(testkit.Patience); !strings.Contains(got, `"success":true`) {
+		t.Fatal(got)
+	}
+	create()
+	lead("n0")
+	slow.Release()
+	if got := answers(time.Second); strings.Contains(got, `"success":true`) { // there is none if the route has been given up
+		t.Error("the new stream was deleted, too")
+	}
+}
