@@ -26,13 +26,8 @@ var (
 // Rescue lets the remaining servers continue without a majority, if at least quorum of them answer. It returns the
 // previous quorum. The server with the longest log starts a new group with its metadata. The others join that group, and
 // so would the old group if it came back, because its number is larger. Streams that have lost their majority continue
-// once the lost servers are removed: see Losses.WithoutLost.
-func (g *Group) Rescue(ctx context.Context, quorum int) (needed int, err error) {
-	return g.rescue(ctx, quorum, nil)
-}
-
-// rescue is Rescue, and also removes the lost servers if it is given any. All others then have to answer.
-func (g *Group) rescue(ctx context.Context, quorum int, lost []consensus.Node) (needed int, err error) {
+// once the lost servers are removed: see Losses.WithoutLost. Those that are given as lost are removed at once.
+func (g *Group) Rescue(ctx context.Context, quorum int, lost ...consensus.Node) (needed int, err error) {
 	if g.member.Witness.outdated.Load() {
 		return 0, errOutdated
 	}

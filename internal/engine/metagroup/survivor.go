@@ -80,7 +80,7 @@ func (sv survivor) rescue(ctx context.Context, lost, successors []consensus.Node
 	if open > 0 {
 		return nil
 	}
-	_, err := g.rescue(ctx, len(g.Servers())-len(lost), lost)
+	_, err := g.Rescue(ctx, len(g.Servers())-len(lost), lost...)
 	return err
 }
 
