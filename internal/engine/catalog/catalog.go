@@ -42,7 +42,7 @@ type Catalog struct {
 	dir string
 	log replica.Log
 
-	saving sync.Mutex // held while the file is written
+	saving chan struct{} // full while the file is written, which may take long
 
 	mu          sync.Mutex
 	assignments map[journal.ID]*meta.Assignment
@@ -68,7 +68,7 @@ type entry struct {
 // Open reads the existing catalog.
 func Open(fs disk.FS, dir string, j *journal.Journal) (*Catalog, error) {
 	c := &Catalog{fs: fs, dir: dir, assignments: map[journal.ID]*meta.Assignment{}, waiting: map[journal.Position]chan error{}, early: map[journal.Position]error{}}
-	c.checkpointed = map[journal.ID]bool{}
+	c.checkpointed, c.saving = map[journal.ID]bool{}, make(chan struct{}, 1)
 	if err := c.load(); err != nil {
 		return nil, err
 	}
@@ -343,8 +343,8 @@ func (c *Catalog) checkNew() error {
 
 // Save writes the file, so that the log need not keep what it contains.
 func (c *Catalog) Save() error {
-	c.saving.Lock()
-	defer c.saving.Unlock()
+	c.saving <- struct{}{}
+	defer func() { <-c.saving }()
 	c.mu.Lock()
 	if !c.changed {
 		c.mu.Unlock()

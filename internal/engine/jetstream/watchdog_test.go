@@ -2,6 +2,7 @@ package jetstream_test
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -226,7 +227,7 @@ func TestDiskHangsOutsideTheJournal(t *testing.T) {
 	for _, c := range []struct {
 		op   disk.Op
 		file string
-	}{{disk.OpCreate, ".seg"}, {disk.OpWrite, ".seg"}, {disk.OpSync, ".seg"}, {disk.OpWrite, ".state"}, {opFree, ""}} {
+	}{{disk.OpCreate, ".seg"}, {disk.OpWrite, ".seg"}, {disk.OpSync, ".seg"}, {disk.OpWrite, ".state"}, {disk.OpWrite, "catalog"}, {opFree, ""}} {
 		t.Run(fmt.Sprint(c.op, " ", c.file), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				f, works := newTroubledCluster(t), make(chan struct{})
@@ -241,6 +242,7 @@ func TestDiskHangsOutsideTheJournal(t *testing.T) {
 				sick := f.All()[f.leader].Engine
 				f.store(8)
 				sick.Partition("A", "S").Checkpoint(func() {})
+				f.All()[f.leader].Tasks.Go("save", func(context.Context) { _ = sick.SaveCatalog() })
 				time.Sleep(2 * time.Second)
 				if f.store(10) == f.leader || sick.Unfit() == nil || sick.Health("", "", "") == nil {
 					t.Fatal("the server with the hanging disk still leads, or is healthy")
