@@ -110,8 +110,8 @@ func (p *Partition) Do(run func()) {
 
 // Changed implements replica.Host.
 func (p *Partition) Changed(before, now replica.State, err error) {
-	if log := p.Log(); log != nil && (now == replica.Offline || now == replica.Active && before == replica.Opening) {
-		log.SetUnfit(now == replica.Offline)
+	if log := p.Log(); log != nil && now == replica.Active && before == replica.Opening {
+		log.SetUnfit(false) // see repairer.begin
 	}
 	switch now {
 	case replica.Active, replica.ReadOnly:
