@@ -11,43 +11,15 @@ import (
 func (o *outlet) Note(e consumer.Event) {
 	c := (*Consumer)(o)
 	p := c.p
-	of, domain := p.Name+"."+c.Name, p.env.Domain
-	publish := func(subject string, v any) { p.Tenant.Client.Publish(subject+of, "", nil, jsapi.Encode(v)) }
-	group := ""
-	if groups := c.Saved.Config.PriorityGroups; len(groups) > 0 {
-		group = groups[0]
-	}
-	refused := jsapi.MsgRefused{
-		Stream: p.Name, Consumer: c.Name, ConsumerSeq: e.ConsumerSeq, StreamSeq: e.StreamSeq, Deliveries: e.Count, Reason: e.Text, Domain: domain,
-	}
 	switch e.Kind {
-	case consumer.Acked:
-		publish(jsapi.SubjectConsumerAcks, &jsapi.ConsumerAckMetric{
-			Event: NewEvent(jsapi.TypeConsumerAckMetric), Stream: p.Name, Consumer: c.Name, ConsumerSeq: e.ConsumerSeq, StreamSeq: e.StreamSeq,
-			Delay: time.Duration(e.Delay), Deliveries: e.Count, Domain: domain,
-		})
-	case consumer.Refused:
-		refused.Event = NewEvent(jsapi.TypeNak)
-		publish(jsapi.SubjectNak, &refused)
-	case consumer.Terminated:
-		refused.Event = NewEvent(jsapi.TypeTerminated)
-		publish(jsapi.SubjectTerminated, &refused)
-	case consumer.Exhausted:
-		publish(jsapi.SubjectMaxDeliver, &jsapi.MaxDeliver{
-			Event: NewEvent(jsapi.TypeMaxDeliver), Stream: p.Name, Consumer: c.Name, StreamSeq: e.StreamSeq, Deliveries: e.Count, Domain: domain,
-		})
 	case consumer.DeadLetter:
 		p.leader.publishDeadLetter(c, e.StreamSeq, e.Count, e.Text)
-	case consumer.Pinned:
-		publish(jsapi.SubjectPinned, &jsapi.Pinned{
-			Event: NewEvent(jsapi.TypePinned), Account: p.Tenant.Account.Name, Stream: p.Name, Consumer: c.Name, Domain: domain, Group: group, PinnedID: e.Text,
-		})
-	case consumer.Unpinned:
-		publish(jsapi.SubjectUnpinned, &jsapi.Unpinned{
-			Event: NewEvent(jsapi.TypeUnpinned), Account: p.Tenant.Account.Name, Stream: p.Name, Consumer: c.Name, Domain: domain, Group: group, Reason: e.Text,
-		})
 	case consumer.Inactive:
 		p.leader.inactive = append(p.leader.inactive, c)
+	default:
+		from := consumer.Origin{Account: p.Tenant.Account.Name, Domain: p.env.Domain, Stream: p.Name, Consumer: c.Name, Groups: c.Saved.Config.PriorityGroups}
+		prefix, advisory := e.Advisory(&from, NewEvent)
+		p.Tenant.Client.Publish(prefix+p.Name+"."+c.Name, "", nil, jsapi.Encode(advisory))
 	}
 }
 

@@ -241,3 +241,6 @@ func (t *Tenant) OpenAll(assignments []*meta.Assignment) {
 	}
 	t.Env.await(started)
 }
+
+// Listens reports whether anybody subscribes to a subject.
+func (t *Tenant) Listens(subj string) bool { return t.Account.Listens(subj) }
