@@ -52,7 +52,8 @@ type Dispatch struct {
 	replay    *replay
 	keys      *keys
 
-	rekey bool // the key of messages has changed since the last Run
+	rekey  bool // the key of messages has changed since the last Run
+	permit permit
 
 	report report
 }
@@ -198,6 +199,24 @@ func (d *Dispatch) Hungry() bool {
 	return d.waiting.len() > 0
 }
 
+// permit is the answer of Outlet.MayDeliver in the current Run.
+type permit uint8
+
+const (
+	notAsked permit = iota
+	given
+	withheld
+)
+
+func (p *permit) granted(out Outlet) bool {
+	if *p == notAsked {
+		if *p = withheld; out.MayDeliver() {
+			*p = given
+		}
+	}
+	return *p == given
+}
+
 // Run does everything that is due: deliveries, redeliveries, the end of requests, heartbeats. Call it again at the time
 // it returns (0: never), when messages have arrived, and after any other call of Dispatch.
 func (d *Dispatch) Run(now int64, m Messages, out Outlet) (next int64) {
@@ -206,7 +225,11 @@ func (d *Dispatch) Run(now int64, m Messages, out Outlet) (next int64) {
 		d.findKeys(m, false)
 		d.rekey = false
 	}
+	d.permit = notAsked
 	if d.flight.due != 0 && now >= d.flight.due {
+		if d.config.MaxDeliver > 0 && !d.permit.granted(out) { // a message may become a dead letter
+			return 0
+		}
 		d.flight.lost(now, func(e *entry) { d.deliverAgain(now, e, out) })
 	}
 	d.endPin(now, out)
@@ -217,6 +240,9 @@ func (d *Dispatch) Run(now int64, m Messages, out Outlet) (next int64) {
 	}
 	if budget == 0 {
 		return now
+	}
+	if d.permit == withheld {
+		return 0
 	}
 	d.refuseImpatient(m, out)
 	if d.push != nil {
@@ -303,7 +329,7 @@ func (d *Dispatch) deliver(now int64, m Messages, out Outlet) bool {
 		return false
 	}
 	c, ok := d.candidate(m)
-	if !ok || d.tooEarly(now, &c) {
+	if !ok || d.tooEarly(now, &c) || !d.permit.granted(out) {
 		return false
 	}
 	delivery := jsapi.Delivery{Count: 1, StreamSeq: c.Seq, ConsumerSeq: d.delivered.Consumer + 1, Time: c.Time}

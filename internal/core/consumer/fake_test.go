@@ -148,6 +148,8 @@ func (o *outlet) Note(e Event) {
 
 func (o *outlet) Listens(to string) bool { return !o.gone[to] }
 
+func (o *outlet) MayDeliver() bool { return true }
+
 func (o *outlet) NewID() string {
 	o.ids++
 	return fmt.Sprintf("id%d", o.ids)

@@ -54,3 +54,35 @@ func (l *Lease) Outwait(ctx context.Context) {
 		task.Sleep(ctx, leaseWait)
 	}
 }
+
+// Tenure tells a leader whether it may send something that no client has just asked for, such as a redelivery. The zero
+// value says no. It is not safe for concurrent use.
+//
+// If an answer of the other servers takes longer than a lease lasts, a leader never has one. So an answer also counts
+// for twice the usual round trip. A successor needs longer than that to commit its first entry and then an
+// acknowledgement, unless it is much closer to its followers.
+type Tenure struct {
+	until      time.Time
+	last, trip time.Duration // how long the last Read took, and the shorter of the last two
+}
+
+// Answered records a successful Read that was called at a time. One late answer does not count as distance: this server
+// may have been suspended.
+func (t *Tenure) Answered(asked time.Time) {
+	took := time.Since(asked)
+	t.last, t.trip = took, min(took, t.last)
+	t.Committed(asked)
+}
+
+// Committed records the commit of a command that this leader proposed after a time, which proves as much as a Read.
+func (t *Tenure) Committed(proposed time.Time) {
+	if until := proposed.Add(max(leaseTime, 2*t.trip)); until.After(t.until) {
+		t.until = until
+	}
+}
+
+// Check reports whether the leader may send now, and whether it should call Read, so that it can continue.
+func (t *Tenure) Check() (holds, renew bool) {
+	left := time.Until(t.until)
+	return left > 0, left < max(leaseTime/2, t.trip*3/2)
+}

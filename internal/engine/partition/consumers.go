@@ -27,7 +27,9 @@ type Consumer struct {
 	watch    *account.Watch // watches the interest in the deliver subject
 	bound    bool
 
-	doubtedPulls int // requests that wait in admitPull
+	doubtedPulls int  // requests that wait in admitPull
+	held         bool // MayDeliver has ended the current run
+	awaitsLease  bool // listed in leader.awaitingLease
 }
 
 func (c *Consumer) Deadline() *clock.Deadline { return &c.deadline }

@@ -34,6 +34,9 @@ func (l *leader) deliver(now int64) {
 			continue // deleted
 		}
 		next := c.dispatch.Run(now, l.replica.Store, (*outlet)(c))
+		if c.held {
+			c.held, next = false, now+leaseRetry
+		}
 		l.noteInFlight(c)
 		if next != 0 && next <= now {
 			c.wake()
@@ -120,7 +123,7 @@ func (l *leader) proposeReport(now int64, pr proposal) {
 	l.delayed, l.reportAt = proposal{}, 0
 	l.reporting++
 	pr.at, pr.command = at, nil
-	l.proposals = append(l.proposals, pr)
+	l.addProposal(pr)
 }
 
 // confirm tells clients that their acknowledgements are durable.

@@ -40,7 +40,10 @@ type leader struct {
 	delayed   proposal // a report, with its command, for which the log had no space
 	confirms  []byte   // reply subjects, each preceded by its length
 
-	doubtedBytes int // see whenCurrent
+	doubtedBytes  int // see whenCurrent
+	tenure        consensus.Tenure
+	renewing      bool // the other replicas are being asked for MayDeliver
+	awaitingLease []*Consumer
 
 	ticking bool  // a tick is pending
 	tickAt  int64 // the earliest time for the next tick

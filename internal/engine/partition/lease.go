@@ -2,6 +2,7 @@ package partition
 
 import (
 	"bytes"
+	"time"
 
 	"dunlin/internal/core/consumer"
 	"dunlin/internal/core/sublist"
@@ -28,15 +29,50 @@ func (l *leader) whenCurrent(size int, run, refuse func()) {
 		return
 	}
 	l.doubtedBytes += size
+	asked := time.Now()
 	p.Log().Read(func(ok bool) {
 		p.Do(func() {
 			if l.doubtedBytes -= size; ok && p.leader == l {
+				l.tenure.Answered(asked)
 				run()
 			} else {
 				refuse()
 			}
 		})
 	})
+}
+
+// leaseRetry is when a consumer tries again if the other replicas do not confirm its leader.
+const leaseRetry = int64(250 * time.Millisecond)
+
+// MayDeliver reports whether the leader is known to have led a moment ago. Otherwise the consumer runs again when it is.
+func (o *outlet) MayDeliver() bool {
+	c, l := (*Consumer)(o), o.leader
+	if l.p.Log() == nil {
+		return true
+	}
+	holds, renew := l.tenure.Check()
+	if renew && l.p.isCurrent() { // that renews the lease, too
+		return true
+	}
+	if renew && !l.renewing {
+		l.renewing = true
+		l.whenCurrent(0, func() { l.endRenewal(true) }, func() { l.endRenewal(false) })
+	}
+	if c.held = !holds; c.held && l.renewing && !c.awaitsLease {
+		c.awaitsLease = true
+		l.awaitingLease = append(l.awaitingLease, c)
+	}
+	return holds
+}
+
+func (l *leader) endRenewal(confirmed bool) {
+	for _, c := range l.awaitingLease {
+		if c.awaitsLease = false; confirmed {
+			c.wake()
+		}
+	}
+	l.renewing, l.awaitingLease = false, nil
 }
 
 // pullOverhead is about the memory of a waiting request for messages, without its reply subject.

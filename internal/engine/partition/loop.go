@@ -20,9 +20,10 @@ type loop struct {
 	p            *Partition
 	work         work
 	ops          []op
-	appliedBatch uint64 // the number of the last batch that was applied, as were all before it
-	lastBatch    uint64 // the number of the last batch that was applied or refused
-	planned      int64  // when the scheduler will wake the partition
+	appliedBatch uint64    // the number of the last batch that was applied, as were all before it
+	lastBatch    uint64    // the number of the last batch that was applied or refused
+	planned      int64     // when the scheduler will wake the partition
+	began        time.Time // of the current step
 }
 
 // run is the loop. It ends when there is nothing left to do.
@@ -110,7 +111,8 @@ func (lp *loop) step() bool {
 	if p.out.pub == nil { // it was idle
 		p.out.pub = broker.New(p.Tenant.Account, rand.Uint64())
 	}
-	p.out.pub.Now = time.Now().UnixNano()
+	lp.began = time.Now()
+	p.out.pub.Now = lp.began.UnixNano()
 	lp.prepare(now)
 	if p.declines() {
 		lp.decline()

@@ -26,14 +26,20 @@ const reportRetry = int64(time.Second)
 // proposal is a pending command, with the clients that wait for it.
 type proposal struct {
 	at       journal.Position
-	batch    *batch // nil unless the command contains messages
-	number   uint64 // the batch's number
+	made     time.Time // before the log got it
+	batch    *batch    // nil unless the command contains messages
+	number   uint64    // the batch's number
 	then     func(stream.Result)
 	report   bool
 	command  []byte                // only while it waits for space in the log
 	confirms []byte                // reply subjects of acknowledgements, each preceded by its length
 	copied   func(*stream.Outcome) // for messages of other streams
 	after    func()                // see AfterProposed
+}
+
+func (l *leader) addProposal(pr proposal) {
+	pr.made = l.p.loop.began
+	l.proposals = append(l.proposals, pr)
 }
 
 // tick writes the current time to the log, if the state machine has something due.
@@ -101,7 +107,7 @@ func (l *leader) proposeBatch(now int64, b *batch, number uint64) {
 		return
 	}
 	l.batches++
-	l.proposals = append(l.proposals, proposal{at: at, batch: b, number: number})
+	l.addProposal(proposal{at: at, batch: b, number: number})
 }
 
 // propose proposes any other command to the log. It calls then with the result; if it returns an error, the command
@@ -113,7 +119,7 @@ func (l *leader) propose(command []byte, then func(stream.Result)) error {
 func (l *leader) proposeAs(kind journal.Kind, command []byte, then func(stream.Result)) error {
 	at, err := l.replica.Log.Propose(command, kind)
 	if err == nil {
-		l.proposals = append(l.proposals, proposal{at: at, then: then})
+		l.addProposal(proposal{at: at, then: then})
 	}
 	return err
 }
@@ -125,6 +131,7 @@ func (l *leader) committed(c *commit) {
 		pr = l.proposals[0]
 		l.proposals[0] = proposal{}
 		l.proposals = l.proposals[1:]
+		l.tenure.Committed(pr.made)
 	}
 	if pr.batch != nil {
 		l.batches--

@@ -121,7 +121,7 @@ func (t *target) Propose(command []byte, applied func(*stream.Outcome)) *jsapi.E
 		t.env.Reclaim() // the log may be full of commands that a checkpoint already covers
 		return t.env.storeError(err)
 	}
-	t.leader.proposals = append(t.leader.proposals, proposal{at: at, copied: applied})
+	t.leader.addProposal(proposal{at: at, copied: applied})
 	return nil
 }
 

@@ -382,5 +382,6 @@ func (c *client) Deliver(_ string, _ uint64, d jsapi.Delivery, _ string) bool {
 }
 func (c *client) Status(string, consumer.Status) {}
 func (c *client) Note(consumer.Event)            {}
+func (c *client) MayDeliver() bool               { return true }
 func (c *client) NewID() string                  { return "x" }
 func (c *client) Listens(string) bool            { return true }
