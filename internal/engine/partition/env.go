@@ -198,6 +198,9 @@ func (e *Env) Reclaim() {
 
 // storeError is the error for clients if the log does not accept a command.
 func (e *Env) storeError(err error) *jsapi.Error {
+	if errors.Is(err, consensus.ErrNotLeader) {
+		return jsapi.ErrClusterNotAvail
+	}
 	return jsapi.ErrStreamStoreFailed.With(e.PublicText(err))
 }
 
