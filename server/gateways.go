@@ -36,7 +36,8 @@ func (n *neighbours) Announce(a *account.Account, wait bool) (all bool) {
 	return (n.leaves == nil || n.leaves.Announce(a, wait)) && all
 }
 
-// Fence implements account.Fencer. Another cluster sends a message only once to this one, so gateways need no fence.
+// Fence implements account.Fencer. Another cluster sends a message only once to this one, so gateways need a fence
+// only when a stream moves here: see peerrpc.Network.DrainGateways.
 func (n *neighbours) Fence(f sublist.Fence, a *account.Account) sublist.Fence {
 	if n.cluster != nil {
 		f = n.cluster.Fence(f, a)

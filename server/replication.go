@@ -54,8 +54,15 @@ func (s *streams) members(o *Options) *jetstream.Members {
 			}
 			return list
 		},
-		Reaches: reaches, Leaving: s.avoidsLeadership,
+		Reaches: reaches, Leaving: s.avoidsLeadership, FenceGateways: s.fenceGateways,
 	}
+}
+
+func (s *streams) fenceGateways() sublist.Fence {
+	if s.gateways == nil {
+		return nil
+	}
+	return s.gateways.Fence()
 }
 
 // avoidsLeadership reports whether other servers should lead the streams, because this one is about to end, or cannot reach

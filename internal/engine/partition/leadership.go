@@ -61,6 +61,14 @@ func (g *Group) TransferLeadership(node consensus.Node) bool {
 	return false
 }
 
+// HandOverTo is the last step of a hand-over to a replica that may be in another cluster. The leader has stopped storing
+// messages, and continues if copies of them may still be on their way to that cluster.
+func (g *Group) HandOverTo(next consensus.Node) {
+	if p := g.p; p.env.Net.DrainGateways(p.Assignment().Locations()[next]) {
+		p.Log().HandOverTo(next)
+	}
+}
+
 // hasSuccessor reports whether another server could lead the stream now.
 func (g *Group) hasSuccessor() bool {
 	p := g.p
@@ -111,10 +119,11 @@ func (g *Group) ReconcileMembers(want []meta.ReplicaRef) (done bool, err error) 
 	}
 	step := placement.Next(list, members, uint64(status.Leader))
 	switch {
+	case step.HandOver != 0 && p.env.Net.GatewaysStall(servers[consensus.Node(step.HandOver)]):
 	case step.HandOver != 0:
 		p.Do(func() {
 			if p.leader != nil {
-				p.leader.handOver(func() { log.HandOverTo(consensus.Node(step.HandOver)) })
+				p.leader.handOver(func() { g.HandOverTo(consensus.Node(step.HandOver)) })
 			}
 		})
 	case !step.Done():

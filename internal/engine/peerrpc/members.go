@@ -5,6 +5,7 @@ import (
 
 	"dunlin/internal/base/raftid"
 	"dunlin/internal/core/account"
+	"dunlin/internal/core/sublist"
 	"dunlin/internal/engine/consensus"
 	"dunlin/internal/engine/journal"
 )
@@ -29,6 +30,9 @@ type Members struct {
 	// Reaches reports whether another server of the cluster, given by name, receives what clients of an account publish
 	// to a subject. nil: it always does.
 	Reaches func(server string, acc *account.Account, subj []byte) bool
+	// FenceGateways marks the present moment on the connections that bring messages from other clusters. nil: there are
+	// none.
+	FenceGateways func() sublist.Fence
 	// Leaving reports that this server must not lead streams; its peers know that, too. nil: it may always lead.
 	Leaving func() bool
 	// Tags are the tags of this server, for the placement of streams.

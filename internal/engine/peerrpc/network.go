@@ -39,6 +39,7 @@ type Network struct {
 	snapshots map[byte]SnapshotHandler
 	transfers *transfer.Transfers
 	calls     rpcState
+	drains    gatewayDrains
 }
 
 // Options describe this server, and how it reaches the others.
@@ -69,6 +70,7 @@ func New(o Options) *Network {
 	})
 	n.Handle(frameRequest, n.receiveRequest)
 	n.Handle(frameResponse, n.calls.receiveResponse)
+	Serve(n, "drain_gateways", n.answerDrain)
 	return n
 }
 

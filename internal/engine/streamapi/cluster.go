@@ -81,6 +81,9 @@ func (r clusterRequest) successor(log *consensus.Log, servers map[consensus.Node
 	case next == 0:
 		return nil, noPeers("no replacement peer connected")
 	}
+	if p := r.loop; p != nil {
+		return func() { p.Group.HandOverTo(next) }, nil
+	}
 	return func() { log.HandOverTo(next) }, nil
 }
 

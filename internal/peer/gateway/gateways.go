@@ -203,6 +203,16 @@ func (g *Gateways) Announce(acc *account.Account, _ bool) bool {
 	return true
 }
 
+// Fence sends a PING on each connection that brings messages from another cluster.
+func (g *Gateways) Fence() (f sublist.Fence) {
+	for _, c := range g.Conns() {
+		if c.dial == nil {
+			f = append(f, c.Ping())
+		}
+	}
+	return f
+}
+
 // outbound is the connection that carries account to the cluster with that hash, nil if there is none.
 func (g *Gateways) outbound(hash []byte, account string) *Conn {
 	for _, c := range g.Conns() {
