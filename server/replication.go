@@ -133,6 +133,9 @@ func (s *streams) replicate(e *jetstream.Engine) {
 			}
 			s.log.Log(context.Background(), level, "Lost the replication connection to server "+h.Name)
 			e.Down(consensus.Node(h.Node))
+			if s.cluster != nil {
+				s.cluster.Silent(h.ID)
+			}
 		},
 	})
 	s.net.Store(n)

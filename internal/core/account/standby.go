@@ -4,11 +4,13 @@ import "dunlin/internal/proto/wire"
 
 // Standby answers for the leaders of an account's streams while they change.
 type Standby interface {
-	// Hold takes a message that no subscriber wants, if it is for a stream that will soon have a leader again. It does
-	// not block, and keeps no reference to m.
-	Hold(m *wire.Msg) bool
-	// Lost receives the requests that were sent to another server and not answered before the connection ended. led are
-	// the streams that the server led at that time. It does not block.
+	// Hold takes a message for a stream that has no leader, but will soon have one. watched means that the message has
+	// subscribers, which then get it later. Hold does not block, and keeps no reference to m.
+	Hold(m *wire.Msg, watched bool) bool
+	// Missed receives a request of another cluster that no subscriber wants. The rules of Hold apply.
+	Missed(m *wire.Msg)
+	// Lost receives the requests that were sent to another server and not answered before the connection ended, or
+	// before that server was replaced as a leader. led are the streams that it led until then. Lost does not block.
 	Lost(requests []Request, led map[string]bool)
 }
 

@@ -192,6 +192,26 @@ func (t *Table) HasLiteral(subj, queue string) bool {
 	return false
 }
 
+// Below calls fn for the subscriptions to prefix followed by ".*" or ".>", until it returns true, and reports whether it
+// did. Unlike a match, it finds no subscription with an earlier wildcard.
+func (t *Table) Below(prefix []byte, fn func(*Sub) bool) bool {
+	n := t.wild.find(bytesToString(prefix))
+	if n == nil {
+		return false
+	}
+	for _, last := range [...]*node{n.any.Load(), n.rest.Load()} {
+		if last == nil {
+			continue
+		}
+		for s := last.subs.Load(); s != nil; s = s.next.Load() {
+			if fn(s) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 // Match fills r with the subscriptions that match subj. None matches a subject with an empty token.
 func (t *Table) Match(subj []byte, r *Result) { t.match(subj, Hash(subj), r) }
 

@@ -32,9 +32,6 @@ type directGets struct {
 	queued    *getQueue      // the gets that wait for the next commit index
 }
 
-// directGroup is the queue group of all servers that answer direct gets.
-const directGroup = "_sys_"
-
 // directWaitingMax limits the bytes of unanswered direct gets. Each counts as its text plus directOverhead.
 const (
 	directWaitingMax = 16 << 20
@@ -108,7 +105,7 @@ func (d *directGets) linger() {
 	}
 	var list []*sublist.Sub
 	for _, sub := range d.subs {
-		list = append(list, sublist.NewSub(d, []byte(sub.Subject()), []byte(directGroup), nil))
+		list = append(list, sublist.NewSub(d, []byte(sub.Subject()), []byte(jsapi.DirectGroup), nil))
 		d.p.Tenant.Account.Subs.Insert(list[len(list)-1])
 	}
 	d.endLinger()
@@ -148,7 +145,7 @@ func (d *directGets) set(on, asFollower bool) {
 	if on {
 		to := "$JS.API.DIRECT.GET." + p.Name
 		for _, subj := range append(p.env.Addresses(to), p.env.Addresses(to+".>")...) {
-			sub := sublist.NewSub(d, []byte(subj), []byte(directGroup), nil)
+			sub := sublist.NewSub(d, []byte(subj), []byte(jsapi.DirectGroup), nil)
 			d.subs = append(d.subs, sub)
 			p.Tenant.Account.Subscribe(sub)
 		}

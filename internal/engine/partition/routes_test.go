@@ -123,8 +123,16 @@ func TestLateCopyOnARoute(t *testing.T) {
 
 // TestConsumersFollowTheLeader: the official client pulls again as soon as the leader has stepped down, when there is no
 // new one yet. No responders would make it wait for half a minute.
-func TestConsumersFollowTheLeader(t *testing.T) {
+func TestConsumersFollowTheLeader(t *testing.T) { checkConsumersFollow(t, false) }
+
+// TestWatchedConsumersFollowTheLeader: a subscriber to all subjects is no leader.
+func TestWatchedConsumersFollowTheLeader(t *testing.T) { checkConsumersFollow(t, true) }
+
+func checkConsumersFollow(t *testing.T, watched bool) {
 	_, _, far, near := startWithSlowRoute(t)
+	if watched {
+		testkit.Must[*nats.Subscription](t)(near.Conn().Subscribe("$JS.>", func(*nats.Msg) {}))
+	}
 	durable := testkit.Must[jetstream.Consumer](t)(far.CreateConsumer(t.Context(), "S", jetstream.ConsumerConfig{Durable: "c"}))
 	ordered := testkit.Must[jetstream.Consumer](t)(far.OrderedConsumer(t.Context(), "S", jetstream.OrderedConsumerConfig{}))
 	var last [2]atomic.Value
@@ -140,7 +148,17 @@ func TestConsumersFollowTheLeader(t *testing.T) {
 
 // TestLostRequestsAreAnswered: when the route to the leader ends, the client's server answers what was on its way.
 func TestLostRequestsAreAnswered(t *testing.T) {
-	servers, slow, far, _ := startWithSlowRoute(t)
+	checkLostRequests(t, func(slow *topo.Relay, _ jetstream.JetStream) { slow.LoseDialers() })
+}
+
+// TestRequestsToASilentLeaderAreAnswered: the route stays open, but another server takes over. The old leader must get no
+// further direct gets.
+func TestRequestsToASilentLeaderAreAnswered(t *testing.T) {
+	checkLostRequests(t, func(_ *topo.Relay, near jetstream.JetStream) { lead(t, near, "n2") })
+}
+
+func checkLostRequests(t *testing.T, lose func(slow *topo.Relay, near jetstream.JetStream)) {
+	servers, slow, far, near := startWithSlowRoute(t)
 	testkit.Must[jetstream.Consumer](t)(far.CreateConsumer(t.Context(), "S", jetstream.ConsumerConfig{Durable: "c", DeliverPolicy: jetstream.DeliverNewPolicy}))
 	nc := testkit.Connect(t, servers[1])
 	send := func(subject, body string, header nats.Header) *nats.Subscription {
@@ -157,7 +175,7 @@ func TestLostRequestsAreAnswered(t *testing.T) {
 	pull := send("$JS.API.CONSUMER.MSG.NEXT.S.c", `{"batch":7,"expires":60000000000,"idle_heartbeat":30000000000}`, nil)
 	plain, withID := send("s", "", nil), send("s", "", nats.Header{"Nats-Msg-Id": {"1"}})
 	purge := send("$JS.API.STREAM.PURGE.S", "", nil)
-	slow.LoseDialers()
+	lose(slow, near)
 	for _, c := range []struct {
 		sub  *nats.Subscription
 		want string
@@ -176,6 +194,14 @@ func TestLostRequestsAreAnswered(t *testing.T) {
 	}
 	if n, _, _ := answered.Pending(); n > 0 {
 		t.Error("a request is answered twice")
+	}
+	if ledElsewhere := testkit.Must[jetstream.Stream](t)(near.Stream(t.Context(), "S")).CachedInfo().Cluster.Leader != "n0"; ledElsewhere {
+		for range 20 {
+			testkit.Must[*nats.Msg](t)(nc.Request("$JS.API.DIRECT.GET.S.s", nil, testkit.Patience))
+		}
+		if servers[1].NumRoutes() < 2*topo.DefaultRoutes {
+			t.Error("the answers waited for the end of the routes")
+		}
 	}
 }
 

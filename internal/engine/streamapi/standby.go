@@ -5,6 +5,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -12,6 +13,8 @@ import (
 	"dunlin/internal/base/task"
 	"dunlin/internal/core/account"
 	"dunlin/internal/core/consumer"
+	"dunlin/internal/core/meta"
+	"dunlin/internal/core/sublist"
 	"dunlin/internal/proto/jsapi"
 	"dunlin/internal/proto/wire"
 )
@@ -79,10 +82,41 @@ func (sb *standby) expectsLeader(key heldKey) bool {
 	return a != nil && a.InitialVoters != nil && (key.kind != heldGet || a.Config.AllowDirect) && checkReachable(s.Env.Net, a) == nil
 }
 
+// hasLeader reports whether a server subscribes to the pulls of a stream.
+func (sb *standby) hasLeader(stream []byte) bool {
+	return sb.subscribed(append(append(make([]byte, 0, 128), "$JS.API.CONSUMER.MSG.NEXT."...), stream...))
+}
+
+// subscribed reports whether there is a subscription to the subjects below prefix, which ends with the name of a stream.
+func (sb *standby) subscribed(prefix []byte) bool {
+	return sb.svc.Account.Subs.Below(prefix, func(*sublist.Sub) bool { return true })
+}
+
+// upToStream returns the subject of a held message up to the name of its stream.
+func upToStream(key heldKey, subj string) []byte {
+	tokens := strings.Split(subj, ".")
+	n := len(tokens) - 1
+	if ack, ok := jsapi.ParseAckAddress([]byte(subj)); ok {
+		if n = 3; len(ack.Account) > 0 {
+			n = 5
+		}
+	} else if key.kind == heldGet {
+		before, _, _ := strings.Cut(subj, ".DIRECT.GET.")
+		return []byte(before + ".DIRECT.GET." + key.stream)
+	}
+	return []byte(strings.Join(tokens[:n], "."))
+}
+
 // Hold implements account.Standby.
-func (sb *standby) Hold(m *wire.Msg) bool {
+func (sb *standby) Hold(m *wire.Msg, watched bool) bool {
+	if watched && sb.svc.Env.Neighbour.Load() != nil { // the subscriber may be a nats-server with a stream of the same name
+		return false
+	}
+	if ack, ok := jsapi.ParseAckAddress(m.Subject); ok && watched && sb.hasLeader(ack.Stream) { // needs no allocation
+		return false
+	}
 	key, ok := sb.keyOf(m.Subject)
-	if !ok || key.kind != heldAck && len(m.Reply) == 0 || !sb.expectsLeader(key) {
+	if !ok || key.kind != heldAck && len(m.Reply) == 0 || watched && sb.hasLeader([]byte(key.stream)) || !sb.expectsLeader(key) {
 		return false
 	}
 	body := bytes.Clone(m.Body)
@@ -103,20 +137,21 @@ func (sb *standby) Hold(m *wire.Msg) bool {
 	return true
 }
 
-// release sends a queue once a server subscribes to subj. If none does in time, it answers the clients.
+// release sends a queue once a leader subscribes to subj. If none does in time, it answers the clients.
 func (sb *standby) release(ctx context.Context, key heldKey, subj string) {
 	s := sb.svc
 	ctx, cancel := context.WithTimeout(ctx, leaderWait)
 	defer cancel()
 	var interest task.Signal
 	defer s.Account.Watch(subj, interest.Notify).Stop()
-	led := false
+	led, prefix := false, upToStream(key, subj)
 	task.Await(ctx, func(w *task.Waiter) bool {
 		w.Watch(&interest)
 		w.Watch(&s.Env.Net.Changed)
-		led = s.Listens(subj)
+		led = s.Listens(subj) && (sb.subscribed(prefix) || s.Env.Neighbour.Load() != nil)
 		return led || !sb.expectsLeader(key)
 	})
+	led = led || s.Listens(subj) && sb.hasLeader([]byte(key.stream)) // they are for another system's stream of that name
 	defer sb.emptied.Notify()
 	sb.mu.Lock()
 	defer sb.mu.Unlock()
@@ -167,6 +202,23 @@ func (sb *standby) returnPull(r *account.Request) {
 	q, _ := jsapi.ParsePull(r.Payload) // the client learns of an error from the next leader
 	for _, status := range consumer.Returned(&q) {
 		sb.svc.Client.Publish(r.Reply, "", status.AppendTo(nil), nil)
+	}
+}
+
+// Missed implements account.Standby. The publisher's cluster did not know yet that the leader had gone. It sends one
+// copy to each cluster, so a stream that is only in this one has not stored the message, and the client may repeat it.
+func (sb *standby) Missed(m *wire.Msg) {
+	if jsapi.IsFast(m.Reply) || !jsapi.IsRequestReply(m.Reply) {
+		return
+	}
+	s, subj := sb.svc, string(m.Subject)
+	elsewhere := func(r meta.ReplicaRef) bool { return s.Env.Net.IsElsewhere(r.Server) }
+	here := func(r meta.ReplicaRef) bool { return s.Env.Net.IsUp(r.Server) }
+	for _, c := range s.accountStreams().Overlapping([]string{subj[jsapi.DomainLen(subj):]}) {
+		a := s.api.member.Lookup(s.Account.Name, c.Name)
+		if a != nil && !c.NoAck && a.Move == nil && len(a.Leaving) == 0 && slices.ContainsFunc(a.Replicas, here) && !slices.ContainsFunc(a.Replicas, elsewhere) {
+			sb.noResponders(&account.Request{Reply: string(m.Reply)})
+		}
 	}
 }
 

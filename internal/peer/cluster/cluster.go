@@ -309,6 +309,15 @@ func (c *Cluster) Fence(f sublist.Fence, acc *account.Account) sublist.Fence {
 	return f
 }
 
+// Silent reports that the server with that id has stopped answering, although its routes may still be open.
+func (c *Cluster) Silent(id string) {
+	for _, r := range c.Routes() {
+		if info := r.Remote(); info != nil && info.ServerID == id {
+			r.Silent()
+		}
+	}
+}
+
 // Add makes all routes carry an account that has just been created.
 func (c *Cluster) Add(acc *account.Account) {
 	for _, r := range c.Routes() {

@@ -234,6 +234,11 @@ func (c *Conn) Publish(in *Account, m *wire.Msg, queues [][]byte, alone bool) {
 		p.CheckDestinations(m)
 	}
 	hit := p.Lookup(m.Subject)
+	if c.Kind == forward.Gateway && len(m.Reply) > 0 && !delivery && len(queues) == 0 && hit.Empty() {
+		if standby := in.Standby(); standby != nil {
+			standby.Missed(m)
+		}
+	}
 	if delivery {
 		p.Settle()
 		p.SetAddress(m.Subject)

@@ -54,8 +54,11 @@ type Conn struct {
 	mode      atomic.Pointer[string]
 	leaving   map[string]uint32 // accounts that this pool connection stops carrying, each with the PONG that confirms it; under Peer.mu
 
-	requests requests
-	answers  answers
+	requests         requests
+	answers          answers
+	reading          sync.Mutex // held while the reader may change answers; others only try to take it
+	givenUp          atomic.Pointer[replacedStreams]
+	awaitsSuccessors atomic.Bool
 
 	teller *announce.Teller
 	frames atomic.Pointer[replication.Link] // nil if the connection does not replicate

@@ -190,17 +190,14 @@ func (c *Conn) forgetInterest() {
 	sent := &requests{newer: c.requests.newer, older: c.requests.older, pulls: c.requests.pulls, olderPulls: c.requests.olderPulls}
 	c.requests.newer, c.requests.older, c.requests.pulls, c.requests.olderPulls, c.requests.sweepAt = requestList{}, requestList{}, nil, nil, 0
 	c.Unlock()
-	lost, led := sent.unanswered(&c.answers, time.Now().UnixNano()), map[string]map[string]bool{}
-	for acc := range lost {
-		led[acc.Name] = map[string]bool{}
-	}
-	c.Subs(func(name string, s *sublist.Sub) bool {
-		// Only the leader of a stream subscribes to the pulls for all its consumers.
-		if to, ok := jsapi.ParseAddress(s.Subject()); ok && to.Call == jsapi.ConsumerNext && led[name] != nil {
-			led[name][to.Stream] = true
+	lost, led := sent.unanswered(&c.answers, time.Now().UnixNano()), streamSet{}
+	if len(lost) > 0 {
+		for _, s := range c.ledStreams() {
+			if !c.replaced()[s.account][s.name] {
+				led.add(s.account, s.name)
+			}
 		}
-		return len(lost) > 0
-	})
+	}
 	c.Forget()
 	for acc, list := range lost {
 		if standby := acc.Standby(); standby != nil {

@@ -14,6 +14,8 @@ import (
 
 // Consume implements conn.Consumer.
 func (c *Conn) Consume(buf []byte) (used, need int, ok bool) {
+	c.reading.Lock()
+	defer c.reading.Unlock()
 	c.Begin(time.Now().UnixNano())
 	c.cfg = c.config.Load()
 	if c.revised.Swap(false) {

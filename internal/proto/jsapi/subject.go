@@ -269,3 +269,6 @@ func (a Address) String() string {
 	}
 	return b.String()
 }
+
+// DirectGroup is the queue group of all servers that answer direct gets.
+const DirectGroup = "_sys_"
