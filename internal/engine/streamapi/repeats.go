@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"dunlin/internal/engine/local"
+	"dunlin/internal/base/task"
 	"dunlin/internal/proto/jsapi"
 	"dunlin/internal/proto/wire"
 )
@@ -23,8 +23,15 @@ var idempotent = map[jsapi.Call]bool{
 	jsapi.AccountInfo: true, jsapi.StreamNames: true, jsapi.StreamList: true,
 }
 
-// resend publishes the call again, for the new leader.
+// resendLead is the head start of a client's call over its repetition. If the repetition reaches the leader first, the
+// call looks like the client's next one, and both are answered.
+const resendLead = 25 * time.Millisecond
+
+// resend publishes the call again, for the new leader. It runs after await.
 func (r *request) resend() {
+	if arrivedAt := r.deadline.Add(-leaderWait); idempotent[r.to.Call] {
+		task.Sleep(r.svc.Env.Tasks.Context(), time.Until(arrivedAt.Add(resendLead)))
+	}
 	r.drop()
 	if times := r.headerUint(hdrResent); times < resendMax {
 		r.svc.Client.Request(r.msg.Subject, r.msg.Reply, wire.SetField(nil, r.msg.Header, hdrResent, strconv.AppendUint(nil, times+1, 10)), r.msg.Payload)
@@ -49,8 +56,9 @@ var arrivedSeed = maphash.MakeSeed()
 
 // repeats reports whether a leader, which has led since a Unix time in ns, has already received a call. Clients may use
 // the same reply subject for several calls, so a second call from the client counts as a repetition only once, and only
-// if the call must not be executed twice.
-func (c *arrivedCalls) repeats(since int64, call jsapi.Call, m *local.Msg) bool {
+// if it has waited for this leader or must not be executed twice.
+func (c *arrivedCalls) repeats(since int64, r *request) bool {
+	m := r.msg
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if now := time.Now(); now.Sub(c.rotated) > resendWindow {
@@ -73,5 +81,6 @@ func (c *arrivedCalls) repeats(since int64, call jsapi.Call, m *local.Msg) bool 
 	if again {
 		return had
 	}
-	return old.again && !old.first && !idempotent[call]
+	waited := !r.deadline.IsZero()
+	return old.again && !old.first && (waited || !idempotent[r.to.Call])
 }

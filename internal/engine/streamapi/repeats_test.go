@@ -10,7 +10,8 @@ import (
 )
 
 // TestRepeatedCalls: a new leader executes a call only once if it arrives from the client (c) and again from other
-// servers (s). It executes all calls of a client that uses the same reply subject for several.
+// servers (s). It executes all calls of a client that uses the same reply subject for several. A call of the client
+// may have waited on this server for the election (w).
 func TestRepeatedCalls(t *testing.T) {
 	for _, tt := range []struct {
 		call        jsapi.Call
@@ -21,6 +22,7 @@ func TestRepeatedCalls(t *testing.T) {
 		{jsapi.StreamPurge, "cscc", "+-++"},
 		{jsapi.StreamPurge, "sscc", "+--+"},
 		{jsapi.StreamInfoCall, "sscc", "+-++"},
+		{jsapi.StreamInfoCall, "swsc", "+--+"},
 		{jsapi.StreamNames, "scsc", "++-+"},
 	} {
 		var arrived arrivedCalls
@@ -31,7 +33,11 @@ func TestRepeatedCalls(t *testing.T) {
 			if from == 's' {
 				m.Header = []byte("NATS/1.0\r\n" + hdrResent + ": 1\r\n\r\n")
 			}
-			if arrived.repeats(elected, tt.call, m) {
+			r := &request{to: &jsapi.Address{Call: tt.call}, msg: m}
+			if from == 'w' {
+				r.deadline = time.Now()
+			}
+			if arrived.repeats(elected, r) {
 				made.WriteByte('-')
 			} else {
 				made.WriteByte('+')

@@ -72,13 +72,13 @@ func (r *request) start() {
 		r.serve()
 		return
 	}
-	if !isStreamCall(r.to) && g.IsLeader() && s.arrived.repeats(g.LedSince(), r.to.Call, r.msg) {
+	if !isStreamCall(r.to) && g.IsLeader() && s.arrived.repeats(g.LedSince(), r) {
 		r.drop()
 		return
 	}
 	if p := s.Partition([]byte(r.to.Stream)); p != nil && isStreamCall(r.to) && !r.counted {
 		r.counted = true
-		if s.arrived.repeats(p.LedSince(), r.to.Call, r.msg) {
+		if s.arrived.repeats(p.LedSince(), r) {
 			r.drop()
 			return
 		}
