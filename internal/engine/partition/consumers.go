@@ -131,7 +131,7 @@ func (c *Consumer) watchInterest() {
 func (c *Consumer) bind(now int64) {
 	if to := c.Saved.Config.DeliverSubject; to != "" {
 		_, api := jsapi.ParseAddress(to) // streams may not send API requests
-		c.bound = !api && c.p.Tenant.Account.HasReceiver(to, c.Saved.Config.DeliverGroup)
+		c.bound = !api && c.p.Tenant.Account.Subs.HasReceiver(to, c.Saved.Config.DeliverGroup)
 		c.dispatch.Bind(now, c.bound)
 	}
 	c.wake()

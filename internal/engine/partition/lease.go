@@ -57,22 +57,21 @@ func (o *outlet) MayDeliver() bool {
 	}
 	if renew && !l.renewing {
 		l.renewing = true
-		l.whenCurrent(0, func() { l.endRenewal(true) }, func() { l.endRenewal(false) })
+		end := func(confirmed bool) {
+			for _, c := range l.awaitingLease {
+				if c.awaitsLease = false; confirmed {
+					c.wake()
+				}
+			}
+			l.renewing, l.awaitingLease = false, nil
+		}
+		l.whenCurrent(0, func() { end(true) }, func() { end(false) })
 	}
 	if c.held = !holds; c.held && l.renewing && !c.awaitsLease {
 		c.awaitsLease = true
 		l.awaitingLease = append(l.awaitingLease, c)
 	}
 	return holds
-}
-
-func (l *leader) endRenewal(confirmed bool) {
-	for _, c := range l.awaitingLease {
-		if c.awaitsLease = false; confirmed {
-			c.wake()
-		}
-	}
-	l.renewing, l.awaitingLease = false, nil
 }
 
 // pullOverhead is about the memory of a waiting request for messages, without its reply subject.

@@ -243,4 +243,4 @@ func (t *Tenant) OpenAll(assignments []*meta.Assignment) {
 }
 
 // Listens reports whether anybody subscribes to a subject.
-func (t *Tenant) Listens(subj string) bool { return t.Account.Listens(subj) }
+func (t *Tenant) Listens(subj string) bool { return t.Account.Subs.Listens(subj) }

@@ -81,7 +81,7 @@ func (l *leader) notifyOrphans() {
 }
 
 func (l *leader) notifyMissed(to string) {
-	if w := l.orphans[to]; w != nil && l.p.Tenant.Account.HasReceiver(to, "") {
+	if w := l.orphans[to]; w != nil && l.p.Tenant.Account.Subs.HasReceiver(to, "") {
 		missed := consumer.Missed()
 		l.p.out.status([]byte(to), &missed)
 		w.Stop()

@@ -54,11 +54,10 @@ type Conn struct {
 	mode      atomic.Pointer[string]
 	leaving   map[string]uint32 // accounts that this pool connection stops carrying, each with the PONG that confirms it; under Peer.mu
 
-	requests         requests
-	answers          answers
-	reading          sync.Mutex // held while the reader may change answers; others only try to take it
-	givenUp          atomic.Pointer[replacedStreams]
-	awaitsSuccessors atomic.Bool
+	requests requests
+	answers  answers
+	reading  sync.Mutex // held while the reader may change answers; others only try to take it
+	silence  silence
 
 	teller *announce.Teller
 	frames atomic.Pointer[replication.Link] // nil if the connection does not replicate
@@ -81,7 +80,7 @@ func New(nc net.Conn, id uint64, dial *mesh.Dial, at *url.URL, host Host, group 
 			return l
 		},
 	})
-	c.teller = c.newTeller()
+	c.teller, c.silence.c = c.newTeller(), c
 	c.HoldsBack(true)
 	return c
 }

@@ -134,7 +134,7 @@ func fitting(names []string) int {
 }
 
 func (l *Link) deliverLine(c *Conn, m *wire.Msg, queues []string, alone bool, b *sublist.Batch) bool {
-	if rights := c.rights(); rights.some && !rights.let(m.Subject, queues) || c.isStaleGet(l.account, m) {
+	if rights := c.rights(); rights.some && !rights.let(m.Subject, queues) || c.silence.isStaleGet(l.account, m) {
 		return false
 	}
 	name := l.nameOn(c)

@@ -193,7 +193,7 @@ func (c *Conn) forgetInterest() {
 	lost, led := sent.unanswered(&c.answers, time.Now().UnixNano()), streamSet{}
 	if len(lost) > 0 {
 		for _, s := range c.ledStreams() {
-			if !c.replaced()[s.account][s.name] {
+			if !c.silence.replaced()[s.account][s.name] {
 				led.add(s.account, s.name)
 			}
 		}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"dunlin/internal/base/task"
@@ -38,6 +39,13 @@ type replacedStreams struct {
 	streams streamSet
 }
 
+// silence gives up the requests on a connection to a silent server.
+type silence struct {
+	c       *Conn
+	givenUp atomic.Pointer[replacedStreams]
+	waiting atomic.Bool // awaitSuccessors is running
+}
+
 // ledStream is a stream that the other server leads.
 type ledStream struct {
 	account, name string
@@ -63,8 +71,8 @@ func (s *ledStream) hasSuccessor() bool {
 }
 
 // replaced returns the streams whose requests were given up since the other server was last heard.
-func (c *Conn) replaced() streamSet {
-	if r := c.givenUp.Load(); r != nil && r.heard == c.LastHeard() {
+func (si *silence) replaced() streamSet {
+	if r := si.givenUp.Load(); r != nil && r.heard == si.c.LastHeard() {
 		return r.streams
 	}
 	return nil
@@ -72,8 +80,8 @@ func (c *Conn) replaced() streamSet {
 
 // isStaleGet reports whether m is a direct get for a stream that has been replaced. Only one member of the queue group
 // receives it, so the silent server must not be chosen.
-func (c *Conn) isStaleGet(account string, m *wire.Msg) bool {
-	streams := c.replaced()[account]
+func (si *silence) isStaleGet(account string, m *wire.Msg) bool {
+	streams := si.replaced()[account]
 	if streams == nil {
 		return false
 	}
@@ -88,20 +96,21 @@ func streamOfGet(subj string) (string, bool) {
 
 // Silent reports that the other server may be frozen or cut off. It does not wait.
 func (c *Conn) Silent() {
-	if !c.awaitsSuccessors.Swap(true) {
-		c.Group.Go("await successors", c.awaitSuccessors)
+	if !c.silence.waiting.Swap(true) {
+		c.Group.Go("await successors", c.silence.awaitSuccessors)
 	}
 }
 
-func (c *Conn) awaitSuccessors(ctx context.Context) {
-	defer c.awaitsSuccessors.Store(false)
+func (si *silence) awaitSuccessors(ctx context.Context) {
+	c := si.c
+	defer si.waiting.Store(false)
 	ctx, cancel := context.WithTimeout(ctx, successorWait)
 	defer cancel()
 	heard, waiting := c.LastHeard(), c.ledStreams()
 	for len(waiting) > 0 && c.LastHeard() == heard && !c.Ended() {
 		found := streamSet{}
 		waiting = slices.DeleteFunc(waiting, func(s ledStream) bool {
-			if c.replaced()[s.account][s.name] { // it has several addresses
+			if si.replaced()[s.account][s.name] { // it has several addresses
 				return true
 			}
 			if !s.hasSuccessor() {
@@ -114,15 +123,15 @@ func (c *Conn) awaitSuccessors(ctx context.Context) {
 			return
 		}
 		if len(found) > 0 {
-			c.giveUp(ctx, heard, found)
+			si.giveUp(ctx, heard, found)
 		}
 	}
 }
 
 // giveUp passes the unanswered requests to some streams to the standbys of their accounts.
-func (c *Conn) giveUp(ctx context.Context, heard int64, found streamSet) {
-	all := streamSet{}
-	for _, set := range [...]streamSet{c.replaced(), found} {
+func (si *silence) giveUp(ctx context.Context, heard int64, found streamSet) {
+	c, all := si.c, streamSet{}
+	for _, set := range [...]streamSet{si.replaced(), found} {
 		for name, streams := range set {
 			for stream := range streams {
 				all.add(name, stream)
@@ -135,7 +144,7 @@ func (c *Conn) giveUp(ctx context.Context, heard int64, found streamSet) {
 	got := c.answers
 	got.newer, got.older = slices.Clone(got.newer), slices.Clone(got.older)
 	c.reading.Unlock()
-	c.givenUp.Store(&replacedStreams{heard, all})
+	si.givenUp.Store(&replacedStreams{heard, all})
 	c.Lock()
 	sent := c.requests.clone()
 	c.Unlock()
