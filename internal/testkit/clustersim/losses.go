@@ -132,6 +132,9 @@ func (w *world) forgottenMessages() {
 func (w *world) clone() {
 	m := w.expendable()
 	c := w.newMachine(pick(w.random, []string{m.name, "clone"}), len(w.machines))
+	for _, other := range w.machines {
+		w.net.SetDelay(c.addr, other.addr, w.between(w.roundTrip/4, w.roundTrip/2))
+	}
 	c.disk = w.snapshot(m)
 	w.wait(w.between(0, 5*time.Second))
 	w.expectWithout(m, afterFault)

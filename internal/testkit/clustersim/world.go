@@ -15,6 +15,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/nats-io/nats.go"
+
 	"dunlin/internal/base/disk"
 	"dunlin/internal/base/task"
 	"dunlin/internal/engine/journal"
@@ -92,6 +94,9 @@ func (w *world) spreadOut() {
 
 // close ends the clients and servers, and reports a failure with what has led to it.
 func (w *world) close() {
+	if w.ctx.Err() != nil {
+		w.dump()
+	}
 	w.cancel()
 	for _, m := range w.machines {
 		m.kill()
@@ -102,6 +107,20 @@ func (w *world) close() {
 		w.t.Errorf("%s\n%s\nThe logs of the servers are in %s", w.failure, strings.Join(w.steps, "\n"), w.log.Name())
 	} else if err = errors.Join(err, os.Remove(w.log.Name())); err != nil {
 		w.t.Error(err)
+	}
+}
+
+// dump adds the state of each server's Raft groups to the log.
+func (w *world) dump() {
+	for _, m := range w.machines {
+		for _, account := range []string{"SYS", "APP"} {
+			if p := m.running.Load(); p != nil {
+				ask := &nats.Msg{Subject: "$SYS.REQ.SERVER." + p.ID() + ".RAFTZ", Data: fmt.Appendf(nil, `{"account":%q}`, account)}
+				if response, err := request(context.Background(), p.sys, ask, time.Second); err == nil {
+					fmt.Fprintf(w.log, "%s %s\n", m, response.Data)
+				}
+			}
+		}
 	}
 }
 
