@@ -1,16 +1,20 @@
 package clustersim
 
 import (
+	"context"
 	"flag"
 	"fmt"
 	"maps"
 	"runtime"
+	"runtime/debug"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"dunlin/internal/base/task"
 	"dunlin/internal/testkit/streamtest"
 )
 
@@ -45,10 +49,34 @@ func TestPromises(t *testing.T) {
 // simulate returns how much simulated time has passed.
 func simulate(t *testing.T, seed uint64, names []string, count int) (passed time.Duration) {
 	runtime.GC() // the bound on memory is for this run
+	var seconds atomic.Int64
+	defer watchClock(&seconds)()
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, seed)
+		w.background.Go(func() {
+			for task.Sleep(w.ctx, time.Second) {
+				seconds.Add(1)
+			}
+		})
 		w.run(names, count)
 		passed = time.Since(w.began)
 	})
 	return passed
+}
+
+// stuckAfter is how long a simulated second may take. The clock stands still in a deadlock, or in a loop that never waits.
+const stuckAfter = 30 * time.Second
+
+// watchClock panics with the stacks of all goroutines if a counter stops growing.
+func watchClock(seconds *atomic.Int64) (stop func()) {
+	ctx, stop := context.WithCancel(context.Background())
+	go func() {
+		for before := int64(-1); task.Sleep(ctx, stuckAfter); before = seconds.Load() {
+			if seconds.Load() == before {
+				debug.SetTraceback("all")
+				panic("the simulated clock stands still")
+			}
+		}
+	}()
+	return stop
 }
