@@ -115,9 +115,22 @@ func appendVote(b []byte, id journal.ID, p promise) []byte {
 // put stores a vote, and calls done when it is synced.
 func (v *Votes) put(id journal.ID, p promise, done func()) error {
 	at, err := v.journal.Propose(journal.Control, appendVote(nil, id, p))
-	if err != nil {
-		return err
+	if err == nil {
+		v.whenSynced(at, done)
 	}
+	return err
+}
+
+// tryPut is put for a caller that must not wait. It may return journal.ErrBusy.
+func (v *Votes) tryPut(id journal.ID, p promise, done func()) error {
+	at, err := v.journal.TryPropose(appendVote(nil, id, p))
+	if err == nil {
+		v.whenSynced(at, done)
+	}
+	return err
+}
+
+func (v *Votes) whenSynced(at journal.Position, done func()) {
 	v.mu.Lock()
 	if !v.early[at.Index] {
 		v.waiting[at.Index] = done
@@ -126,7 +139,6 @@ func (v *Votes) put(id journal.ID, p promise, done func()) error {
 	delete(v.early, at.Index)
 	v.mu.Unlock()
 	done()
-	return nil
 }
 
 // Committed implements journal.Owner.

@@ -50,7 +50,15 @@ type unwritten struct {
 	entries []Entry
 }
 
-// flush passes writes to the journal, in order. Entries never wait for the journal here: the caller may be the reader
+// nextSize is the size of the record that has to be written next.
+func (w *unwritten) nextSize() int {
+	if w.vote != nil {
+		return voteSize
+	}
+	return 1 + len(w.entries[0].Body)
+}
+
+// flush passes writes to the journal, in order. They never wait for the journal here: the caller may be the reader
 // of a connection, or the clock of all groups. If the journal has no space left, not even in its reserve, they stay in
 // the backlog until a later tick.
 func (l *Log) flush() error {
@@ -62,7 +70,7 @@ func (l *Log) flush() error {
 		case err == nil:
 			continue
 		case errors.Is(err, journal.ErrBusy):
-			l.flushLater(1 + len(l.backlog[i].entries[0].Body))
+			l.flushLater(l.backlog[i].nextSize())
 		case errors.Is(err, journal.ErrFull):
 			l.outOfSpace = true
 		default:
@@ -107,7 +115,7 @@ func (l *Log) write(w *unwritten) error {
 			p := w.pending
 			done = func() { l.finish(func(w *pending) bool { return w == p }) }
 		}
-		if err := l.groups.o.Votes.put(l.id, promise{l.self, *w.vote}, done); err != nil {
+		if err := l.groups.o.Votes.tryPut(l.id, promise{l.self, *w.vote}, done); err != nil {
 			return err
 		}
 		w.vote = nil

@@ -323,6 +323,15 @@ func (g *Group) Propose(kind Kind, body []byte) (Position, error) {
 	return g.append(nil, kind, body, true)
 }
 
+// TryPropose is Propose for a small, urgent command whose caller must not wait. It does not count against Waiting. After
+// ErrBusy, AwaitRoom tells when to try again.
+func (g *Group) TryPropose(body []byte) (Position, error) {
+	g.j.queue.mu.Lock()
+	g.turn = true
+	g.j.queue.mu.Unlock()
+	return g.append(nil, Control, body, false)
+}
+
 // Append queues an entry whose position was decided by another log. It may replace an existing entry, and all after it.
 func (g *Group) Append(at Position, kind Kind, body []byte) error {
 	g.appends.Store(true)
