@@ -217,6 +217,9 @@ func (p *permit) granted(out Outlet) bool {
 	return *p == given
 }
 
+// Halt makes the current Run deliver nothing more. Unlike the other methods, the Outlet may call it.
+func (d *Dispatch) Halt() { d.permit = withheld }
+
 // Run does everything that is due: deliveries, redeliveries, the end of requests, heartbeats. Call it again at the time
 // it returns (0: never), when messages have arrived, and after any other call of Dispatch.
 func (d *Dispatch) Run(now int64, m Messages, out Outlet) (next int64) {

@@ -81,6 +81,9 @@ func (l *leader) report(now int64) {
 }
 
 func (l *leader) reportNow(now int64) {
+	if l.p.ended != nil || l.replica.Store.Err() != nil { // consumers may have passed messages that could not be read
+		return
+	}
 	if l.delayed.command != nil {
 		if l.proposeReport(now, l.delayed); l.delayed.command != nil {
 			return
@@ -206,6 +209,7 @@ func (o *outlet) Deliver(to string, seq uint64, d jsapi.Delivery, pin string) bo
 	msg, ok, err := p.replica.Store.Load(seq)
 	if err != nil {
 		p.replica.Fence(err)
+		o.dispatch.Halt() // later messages must not overtake this one, which another replica can deliver
 	}
 	if !ok {
 		return true // it has left the stream

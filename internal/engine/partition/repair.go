@@ -42,7 +42,7 @@ func (rp *repairer) checkStore(now int64) {
 		return
 	}
 	switch damage, err := p.replica.Store.Damaged(), p.replica.Store.Err(); {
-	case damage == nil && err != nil:
+	case err != nil:
 		p.replica.Fence(err)
 	case damage == nil || !p.Replicated():
 	case p.leader == nil:

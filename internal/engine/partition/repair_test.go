@@ -18,6 +18,7 @@ import (
 	"dunlin/internal/engine/consensus"
 	"dunlin/internal/engine/jetstream"
 	"dunlin/internal/engine/replica"
+	"dunlin/internal/proto/jsapi"
 	"dunlin/internal/testkit"
 	"dunlin/internal/testkit/streamtest"
 )
@@ -516,6 +517,44 @@ func TestReopeningWaitsForTheJournal(t *testing.T) {
 		w = w.Kill()
 		if got := w.AwaitMessages("S", 4); !slices.Equal(got, want) {
 			t.Errorf("after a restart, the stream has %.20q, want %.20q", got, want)
+		}
+	})
+}
+
+// TestDamagedMessageIsNotSkipped: the leader finds a damaged message while it delivers. The consumer gets it from the next
+// leader, before those that follow it.
+func TestDamagedMessageIsNotSkipped(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := streamtest.NewCluster(t)
+		f.Create(`{"name":"S","subjects":["s"],"num_replicas":3}`)
+		f.Expect("$JS.API.CONSUMER.DURABLE.CREATE.S.c", `{"stream_name":"S","config":{"durable_name":"c","ack_policy":"none"}}`, `"name":"c"`)
+		for range 20 {
+			f.Expect("s", strings.Repeat("x", 10_000), `"seq"`)
+		}
+		time.Sleep(2 * time.Minute) // until there are checkpoints
+		fs := f.Kill(2).Restart(1)
+		if damage(t, fs, ".seg") == 0 {
+			t.Fatal("there is no file to damage")
+		}
+		f.Start(2, fs)
+		time.Sleep(10 * time.Second)
+		makeLeader(f, 2)
+		var highest uint64
+		for range 2 {
+			for _, s := range f.All() {
+				arrived := s.Ask("$JS.API.CONSUMER.MSG.NEXT.S.c", `{"batch":100,"expires":100000000}`)
+				for time.Sleep(3 * time.Second); len(arrived) > 0; {
+					reply, _, _ := strings.Cut(<-arrived, "\n")
+					if ack, ok := jsapi.ParseAckAddress([]byte(reply)); ok && ack.StreamSeq > highest+1 {
+						t.Fatalf("message %d follows message %d", ack.StreamSeq, highest)
+					} else if ok {
+						highest = max(highest, ack.StreamSeq)
+					}
+				}
+			}
+		}
+		if highest != 20 {
+			t.Errorf("%d of 20 messages were delivered", highest)
 		}
 	})
 }
