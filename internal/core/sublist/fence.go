@@ -1,6 +1,9 @@
 package sublist
 
-import "context"
+import (
+	"context"
+	"time"
+)
 
 // Link counts the PONGs that have been read from a connection to another server. A PONG follows everything that the
 // other server sent before it read the PING, so it divides that server's messages into earlier and later ones.
@@ -13,8 +16,9 @@ type Link interface {
 
 // Ping is one PING on a link.
 type Ping struct {
-	Link   Link
-	Number uint32
+	Link      Link
+	Number    uint32
+	RoundTrip time.Duration // as last measured; 0 if unknown
 }
 
 // Fence is a moment on this server, marked by a PING on each of its links. Links that were opened later have none.
@@ -38,4 +42,12 @@ func (f Fence) Await(ctx context.Context) {
 	for _, p := range f {
 		p.Link.Await(ctx, p.Number)
 	}
+}
+
+// RoundTrip is how long the slowest link usually takes to answer.
+func (f Fence) RoundTrip() (longest time.Duration) {
+	for _, p := range f {
+		longest = max(longest, p.RoundTrip)
+	}
+	return longest
 }

@@ -95,7 +95,7 @@ func (e *Engine) HandOver() {
 			leading = append(leading, p)
 		}
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), partition.HandOverMax)
+	ctx, cancel := context.WithTimeout(context.Background(), partition.DrainMax+partition.HandOverMax)
 	defer cancel()
 	task.Await(ctx, func(w *task.Waiter) bool {
 		w.Watch(&e.env.Net.Changed)

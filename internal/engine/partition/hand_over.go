@@ -8,8 +8,12 @@ import (
 	"dunlin/internal/proto/jsapi"
 )
 
-// drainMax is how long a hand-over waits for a server that is slow to answer. Publishers get no responders meanwhile.
-const drainMax = 200 * time.Millisecond
+// A hand-over needs two round trips to drain the links. It waits drainSlack longer for a server that is slow to answer, and
+// at most DrainMax in all. Publishers get no responders meanwhile.
+const (
+	drainSlack = 200 * time.Millisecond
+	DrainMax   = 1500 * time.Millisecond
+)
 
 // handOver calls transfer, which makes another server lead, once the log has decided about everything that clients have
 // sent here. If no server takes over, this one continues.
@@ -37,7 +41,7 @@ func (l *leader) handOverThen(transfer, closed func()) {
 		return
 	}
 	p.env.Tasks.Go("drain", func(ctx context.Context) {
-		ctx, cancel := context.WithTimeout(ctx, drainMax)
+		ctx, cancel := context.WithTimeout(ctx, min(2*fence.RoundTrip()+drainSlack, DrainMax))
 		defer cancel()
 		fence.Await(ctx)
 		p.Tenant.Account.Fence().Await(ctx) // a publisher may have chosen this server just before the first PONG

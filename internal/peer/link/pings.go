@@ -40,7 +40,7 @@ func (p *pongs) end() {
 func (c *Conn) Ping() sublist.Ping {
 	number := c.Asking()
 	c.Send([]byte("PING\r\n"))
-	return sublist.Ping{Link: c.pongs, Number: number}
+	return sublist.Ping{Link: c.pongs, Number: number, RoundTrip: c.RTT()}
 }
 
 // Ponged is conn.Conn.Ponged for the fences, too. Only the reader may call it, after Settle.
