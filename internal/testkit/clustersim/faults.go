@@ -2,6 +2,7 @@ package clustersim
 
 import (
 	"maps"
+	"math/rand/v2"
 	"slices"
 	"syscall"
 	"time"
@@ -9,31 +10,36 @@ import (
 	"dunlin/internal/base/disk"
 )
 
+// operator causes the faults of a world, on the goroutine of the test.
+type operator struct{ *world }
+
 // episodes are what can happen to a healthy cluster. Each ends its faults before it returns.
-var episodes = map[string]func(*world){
-	"restart":   func(w *world) { w.restart(pick(w.random, w.machines)) },
-	"kill":      (*world).kill,
-	"power":     (*world).powerFailure,
-	"disk":      (*world).badDisk,
-	"damage":    (*world).damage,
-	"empty":     (*world).emptyDisk,
-	"snapshot":  (*world).oldSnapshot,
-	"forgotten": (*world).forgottenMessages,
-	"clone":     (*world).clone,
-	"link":      (*world).stalledLink,
-	"partition": (*world).partition,
-	"storm":     (*world).storm,
-	"commands":  (*world).administer,
-	"evacuate":  (*world).evacuate,
-	"remove":    (*world).removeServer,
-	"rescue":    (*world).rescue,
+var episodes = map[string]func(operator){
+	"restart":   func(w operator) { w.restart(pick(w.random, w.machines)) },
+	"kill":      operator.kill,
+	"power":     operator.powerFailure,
+	"disk":      operator.badDisk,
+	"damage":    operator.damage,
+	"empty":     operator.emptyDisk,
+	"snapshot":  operator.oldSnapshot,
+	"forgotten": operator.forgottenMessages,
+	"clone":     operator.clone,
+	"link":      operator.stalledLink,
+	"late":      operator.lateCopies,
+	"upheaval":  operator.lossInStorm,
+	"partition": operator.partition,
+	"storm":     operator.storm,
+	"commands":  operator.administer,
+	"evacuate":  operator.evacuate,
+	"remove":    operator.removeServer,
+	"rescue":    operator.rescue,
 }
 
-func pickName[T any](w *world, from map[string]T) string {
-	return pick(w.random, slices.Sorted(maps.Keys(from)))
+func pickName[T any](r *rand.Rand, from map[string]T) string {
+	return pick(r, slices.Sorted(maps.Keys(from)))
 }
 
-func (w *world) start(these ...*machine) {
+func (w operator) start(these ...*machine) {
 	w.note("start %s", these)
 	for _, m := range these {
 		m.start()
@@ -41,7 +47,7 @@ func (w *world) start(these ...*machine) {
 }
 
 // strike causes a fault on one server, while messages are on their way or after all streams have gone to sleep.
-func (w *world) strike(m *machine, within time.Duration, what string, fault func()) {
+func (w operator) strike(m *machine, within time.Duration, what string, fault func()) {
 	asleep := w.random.IntN(6) == 0
 	if asleep {
 		w.note("idle")
@@ -59,22 +65,22 @@ func (w *world) strike(m *machine, within time.Duration, what string, fault func
 }
 
 // outage lets a fault last, mostly for longer than the others may take to notice.
-func (w *world) outage() { w.wait(w.between(0, 12*time.Second) + 4*w.roundTrip) }
+func (w operator) outage() { w.wait(w.between(0, 12*time.Second) + 4*w.roundTrip) }
 
-func (w *world) restart(m *machine) {
+func (w operator) restart(m *machine) {
 	w.strike(m, afterRestart, "rolling restart", m.stop)
 	w.outage()
 	w.start(m)
 }
 
-func (w *world) kill() {
+func (w operator) kill() {
 	m := pick(w.random, w.machines)
 	w.strike(m, afterKill, "kill -9", m.kill)
 	w.outage()
 	w.start(m)
 }
 
-func (w *world) powerFailure() {
+func (w operator) powerFailure() {
 	m := pick(w.random, w.machines)
 	w.strike(m, afterFault, "power failure", m.powerOff)
 	w.outage()
@@ -102,15 +108,15 @@ func failing(with error, ops ...disk.Op) func(*machine) {
 	}
 }
 
-func (w *world) badDisk() {
-	m, name := pick(w.random, w.machines), pickName(w, diskFaults)
+func (w operator) badDisk() {
+	m, name := pick(w.random, w.machines), pickName(w.random, diskFaults)
 	w.strike(m, afterFault, name, func() { diskFaults[name](m) })
 	w.outage()
 	w.note("%s: the disk works", m)
 	m.mendDisk()
 }
 
-func (w *world) stall(from, to []*machine) {
+func (w operator) stall(from, to []*machine) {
 	w.note("nothing from %s reaches %s", from, to)
 	for _, a := range from {
 		for _, b := range to {
@@ -119,25 +125,25 @@ func (w *world) stall(from, to []*machine) {
 	}
 }
 
-func (w *world) separate(these, those []*machine) {
+func (w operator) separate(these, those []*machine) {
 	w.stall(these, those)
 	w.stall(those, these)
 }
 
-func (w *world) resume() {
+func (w operator) resume() {
 	w.note("all links deliver")
 	w.net.Resume()
 }
 
 // shuffled splits the machines at random, into n and the rest.
-func (w *world) shuffled(n int) (these, those []*machine) {
+func (w operator) shuffled(n int) (these, those []*machine) {
 	all := slices.Clone(w.machines)
 	w.random.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
 	return all[:n], all[n:]
 }
 
 // stalledLink stalls the link between two servers, in one direction or both. All others still reach both.
-func (w *world) stalledLink() {
+func (w operator) stalledLink() {
 	ends, others := w.shuffled(2)
 	w.expect(afterFault, func(*stream) []*machine { return others })
 	w.burst()
@@ -148,8 +154,29 @@ func (w *world) stalledLink() {
 	w.resume()
 }
 
+// lateCopies lets a leader go and return while a client's server hears nothing from it. That server sends each message to
+// both leaders.
+func (w operator) lateCopies() {
+	s := pick(w.random, w.streams[1:3]) // they have no message IDs
+	if len(s.hosts) < 3 {
+		return
+	}
+	first, second := s.hosts[0], s.hosts[1]
+	w.expectNothing()
+	w.separate([]*machine{first}, []*machine{pick(w.random, w.except(first, second))})
+	for _, m := range []*machine{second, first} {
+		w.note("%s is asked to lead %s: %v", m, s.name, s.askToLead(m))
+		for range 4 {
+			w.burst()
+			w.wait(w.between(0, 500*time.Millisecond))
+		}
+	}
+	w.resume()
+	w.wait(afterFault)
+}
+
 // partition splits the cluster. Each stream works on the side that has most of its replicas, with or without a meta leader.
-func (w *world) partition() {
+func (w operator) partition() {
 	w.awaitMoves()
 	few, many := w.shuffled(1 + w.random.IntN(len(w.machines)/2))
 	w.expect(afterFault, func(s *stream) []*machine {
@@ -165,7 +192,7 @@ func (w *world) partition() {
 }
 
 // storm overlaps faults that destroy nothing with commands. Streams need not be available meanwhile.
-func (w *world) storm() {
+func (w operator) storm() {
 	w.note("storm")
 	w.expectNothing()
 	for range 5 + w.random.IntN(15) {
@@ -182,7 +209,7 @@ func (w *world) storm() {
 	w.wait(15 * time.Second) // commands that were on their way have had their effect
 }
 
-func (w *world) gust() {
+func (w operator) gust() {
 	m := pick(w.random, w.machines)
 	switch w.random.IntN(14) {
 	case 0, 1:
@@ -211,7 +238,7 @@ func (w *world) gust() {
 		}
 		w.start(w.machines...)
 	case 10:
-		name := pickName(w, diskFaults)
+		name := pickName(w.random, diskFaults)
 		w.note("%s: %s", m, name)
 		diskFaults[name](m)
 		w.outage()

@@ -14,12 +14,12 @@ import (
 	"dunlin/internal/testkit/streamtest"
 )
 
-func (w *world) isExpendable(m *machine) bool {
+func (w operator) isExpendable(m *machine) bool {
 	return !slices.ContainsFunc(w.streams, func(s *stream) bool { return s.dependsOn(m) })
 }
 
 // expendable returns a server that does not have the only replica of a stream. If there is none, a stream gets more.
-func (w *world) expendable() *machine {
+func (w operator) expendable() *machine {
 	for {
 		if list := slices.DeleteFunc(slices.Clone(w.machines), func(m *machine) bool { return !w.isExpendable(m) }); len(list) > 0 {
 			return pick(w.random, list)
@@ -31,7 +31,7 @@ func (w *world) expendable() *machine {
 	}
 }
 
-func (w *world) emptyDisk() {
+func (w operator) emptyDisk() {
 	m := w.expendable()
 	w.strike(m, afterFault, "the disk is lost", m.kill)
 	w.wait(w.between(0, 5*time.Second))
@@ -39,8 +39,19 @@ func (w *world) emptyDisk() {
 	w.start(m)
 }
 
+// lossInStorm disturbs a repair.
+func (w operator) lossInStorm() {
+	if w.random.IntN(2) == 0 {
+		w.emptyDisk()
+	} else {
+		w.damage()
+	}
+	w.wait(w.between(0, 5*time.Second))
+	w.storm()
+}
+
 // damage flips a bit in any file, truncates or deletes it, or deletes its folder.
-func (w *world) damage() {
+func (w operator) damage() {
 	m := w.expendable()
 	w.strike(m, afterFault, "kill -9", m.kill)
 	files := map[string][]byte{}
@@ -53,7 +64,7 @@ func (w *world) damage() {
 	for _, name := range slices.Sorted(maps.Keys(files)) {
 		folders[filepath.Dir(name)] = append(folders[filepath.Dir(name)], name)
 	}
-	folder := pick(w.random, []string{storeDir, filepath.Join(storeDir, "journal"), pickName(w, folders), pickName(w, folders)})
+	folder := pick(w.random, []string{storeDir, filepath.Join(storeDir, "journal"), pickName(w.random, folders), pickName(w.random, folders)})
 	name := pick(w.random, folders[folder])
 	at := w.random.IntN(len(files[name]))
 	switch w.random.IntN(5) {
@@ -78,14 +89,14 @@ func (w *world) damage() {
 	w.start(m)
 }
 
-func (w *world) edit(fs disk.FS, name string, change func(disk.File) error) {
+func (w operator) edit(fs disk.FS, name string, change func(disk.File) error) {
 	f, err := fs.Open(name)
 	w.must(err)
 	w.must(errors.Join(change(f), f.Sync(), f.Close()))
 }
 
 // snapshot copies the disk of a running server at one moment.
-func (w *world) snapshot(m *machine) *disk.Mem {
+func (w operator) snapshot(m *machine) *disk.Mem {
 	w.note("a snapshot of %s is taken", m)
 	synctest.Wait()
 	copied := disk.NewMem()
@@ -96,7 +107,7 @@ func (w *world) snapshot(m *machine) *disk.Mem {
 	return copied
 }
 
-func (w *world) oldSnapshot() {
+func (w operator) oldSnapshot() {
 	m := w.expendable()
 	old := w.snapshot(m)
 	w.wait(w.between(2*time.Second, 15*time.Second))
@@ -109,7 +120,7 @@ func (w *world) oldSnapshot() {
 
 // forgottenMessages lets a server that is restored from a snapshot meet one that has fallen behind, while those that have
 // the messages since then are down.
-func (w *world) forgottenMessages() {
+func (w operator) forgottenMessages() {
 	restored := w.expendable()
 	behind, old := pick(w.random, w.except(restored)), w.snapshot(restored)
 	w.wait(w.between(2*time.Second, 5*time.Second))
@@ -129,7 +140,7 @@ func (w *world) forgottenMessages() {
 }
 
 // clone starts a copy of a running server on another machine, under its name or a new one.
-func (w *world) clone() {
+func (w operator) clone() {
 	m := w.expendable()
 	c := w.newMachine(pick(w.random, []string{m.name, "clone"}), len(w.machines))
 	for _, other := range w.machines {

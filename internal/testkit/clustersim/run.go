@@ -22,7 +22,7 @@ func (w *world) run(names []string, count int) {
 	w.startClients()
 	for range count {
 		w.expectAll()
-		episodes[pick(w.random, names)](w)
+		episodes[pick(w.random, names)](operator{w})
 		w.awaitHealth()
 		w.checkMemory()
 	}
@@ -75,8 +75,7 @@ func (s *stream) compareReplicas() {
 			if err := s.inspect(); err != nil || s.hosts[0] == m {
 				return err
 			}
-			err := w.call("STREAM.LEADER.STEPDOWN."+s.name, fmt.Sprintf(`{"placement":{"preferred":%q}}`, m), new(any))
-			return fmt.Errorf("%s does not lead %s: %v", m, s.name, err)
+			return fmt.Errorf("%s does not lead %s: %v", m, s.name, s.askToLead(m))
 		})
 		switch {
 		case s.keepsAll():
