@@ -297,6 +297,7 @@ func (m *Mem) Remove(name string) error {
 	case len(m.list(name)) > 0:
 		return fail(OpRemove, name, errors.New("the folder is not empty"))
 	default:
+		m.makeDurable(name) // its files cannot come back without it
 		delete(m.dirs, name)
 	}
 	return m.done(OpRemove, name)
@@ -362,6 +363,12 @@ func (m *Mem) SyncDir(dir string) error {
 	if m.crashed {
 		return m.done(OpSyncDir, dir)
 	}
+	m.makeDurable(dir)
+	return nil
+}
+
+// makeDurable does that to the changes of a folder. The caller holds the lock.
+func (m *Mem) makeDurable(dir string) {
 	m.renamed = slices.DeleteFunc(m.renamed, func(c change) bool {
 		here := filepath.Dir(max(c.from, c.to)) == dir // one of the two may be ""
 		if here {
@@ -369,7 +376,6 @@ func (m *Mem) SyncDir(dir string) error {
 		}
 		return here
 	})
-	return nil
 }
 
 func (c change) apply(files map[string]*inode) {
