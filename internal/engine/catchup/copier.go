@@ -2,6 +2,7 @@ package catchup
 
 import (
 	"encoding/binary"
+	"slices"
 	"sync"
 
 	"dunlin/internal/core/meta"
@@ -54,7 +55,7 @@ func (c *Copier) RequestRepair(a *meta.Assignment) {
 		return
 	}
 	frame := appendPair([]byte{peerrpc.FrameRepair}, uint64(a.ID), uint64(mine.Number))
-	for _, other := range a.Replicas {
+	for _, other := range slices.Concat(a.Replicas, a.Leaving) { // during a move, the leader may be one that is leaving
 		if other.Server != c.net.Self {
 			c.net.Send(other.Server, frame)
 		}
