@@ -114,7 +114,7 @@ func (g *Group) ReconcileMembers(want []meta.ReplicaRef) (done bool, err error) 
 	for i, r := range status.Replicas {
 		members[i] = placement.Member{
 			Replica: placement.Replica{Number: uint64(r.Replica), Server: uint64(servers[r.Replica])},
-			Voter:   !r.Learner, Current: peerrpc.IsCurrent(r) && (!r.Learner || r.Lacks <= votesWithin),
+			Voter:   !r.Learner, Current: peerrpc.IsCurrent(r) && (!r.Learner || r.Match > 0 && r.Lacks <= votesWithin),
 		}
 	}
 	step := placement.Next(list, members, uint64(status.Leader))
