@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"dunlin/internal/base/task"
+	"dunlin/internal/core/sublist"
 	"dunlin/internal/proto/jsapi"
 )
 
@@ -14,6 +15,9 @@ const (
 	drainSlack = 200 * time.Millisecond
 	DrainMax   = 1500 * time.Millisecond
 )
+
+// DrainTime is how long to wait for the links of a fence.
+func DrainTime(f sublist.Fence) time.Duration { return min(2*f.RoundTrip()+drainSlack, DrainMax) }
 
 // handOver calls transfer, which makes another server lead, once the log has decided about everything that clients have
 // sent here. If no server takes over, this one continues.
@@ -41,7 +45,7 @@ func (l *leader) handOverThen(transfer, closed func()) {
 		return
 	}
 	p.env.Tasks.Go("drain", func(ctx context.Context) {
-		ctx, cancel := context.WithTimeout(ctx, min(2*fence.RoundTrip()+drainSlack, DrainMax))
+		ctx, cancel := context.WithTimeout(ctx, DrainTime(fence))
 		defer cancel()
 		fence.Await(ctx)
 		p.Tenant.Account.Fence().Await(ctx) // a publisher may have chosen this server just before the first PONG

@@ -15,6 +15,7 @@ import (
 	"dunlin/internal/core/consumer"
 	"dunlin/internal/core/meta"
 	"dunlin/internal/core/sublist"
+	"dunlin/internal/engine/partition"
 	"dunlin/internal/proto/jsapi"
 	"dunlin/internal/proto/wire"
 )
@@ -173,10 +174,15 @@ func (a *API) PassOn(ctx context.Context) {
 	a.mu.RLock()
 	services := slices.Collect(maps.Values(a.services))
 	a.mu.RUnlock()
+	services = slices.DeleteFunc(services, func(s *Service) bool { return s.Limits() == nil })
+	var fence sublist.Fence
 	for _, s := range services {
-		if s.Limits() == nil {
-			continue
-		}
+		fence = append(fence, s.Account.Fence()...)
+	}
+	arriving, cancel := context.WithTimeout(ctx, partition.DrainTime(fence))
+	defer cancel()
+	fence.Await(arriving) // what the others have sent to the former leaders here
+	for _, s := range services {
 		sb := &s.standby
 		s.Client.Settle(ctx) // former leaders return messages through it
 		task.Await(ctx, func(w *task.Waiter) bool {
