@@ -11,6 +11,7 @@ SOAKTIME ?= 20m
 CLIENTS ?= 30000
 DIFFERTIME ?= 3m
 SIMTIME  ?= 24h
+PROMISETIME ?= 3m
 SIMSEED  ?= $(shell date +%s)
 
 BINARY := bin/dunlin
@@ -101,8 +102,9 @@ test-race: ## the server's tests at full size with the race detector
 test-net: ## clusters whose servers are killed, frozen and cut off, superclusters, hubs and leaf nodes, each server in a network namespace (needs root and iproute2)
 	$(GO) -C conformance test -count 1 -timeout 20m -v ./netlab -net
 
-simulate: ## three servers with a stream over SIMTIME (24h) of simulated time, which takes a minute or two: power failures, partitions, wrong clocks (new seeds; SIMSEED=… repeats a run); clusters that meet under such faults; and leaf nodes with failing links
+simulate: ## three servers with a stream over SIMTIME (24h) of simulated time, which takes a minute or two: power failures, partitions, wrong clocks (new seeds; SIMSEED=… repeats a run); whole clusters under faults and an operator for PROMISETIME (3m); clusters that meet under such faults; and leaf nodes with failing links
 	$(GO) test -run '^TestSimulated$$' -count 1 -timeout 0 -v ./internal/engine/jetstream -args -simulate $(SIMTIME) -simulate.first $(SIMSEED)
+	GOGC=300 $(GO) test -run '^TestPromises$$' -count 1 -cpu 1 -timeout 0 -v ./internal/testkit/clustersim -args -promises $(PROMISETIME) -promises.first $(SIMSEED)
 	$(GO) test -run '^TestGroupsMeetUnderFaults$$' -count 1 -timeout 0 ./internal/engine/metagroup -args -merging.seeds 10
 	$(GO) test -run '^TestWorlds$$' -count 1 -timeout 0 ./internal/peer/leafnode -args -worlds 1000 -worlds.first $(SIMSEED)
 
