@@ -86,6 +86,9 @@ func (g *Group) Lost(n Node, after int) (Effects, error) {
 		if g.asleep && !g.rests() {
 			g.wake()
 		}
+		if g.leads && Node(g.raft.BasicStatus().LeadTransferee) == n {
+			g.raft.TransferLeader(uint64(g.self)) // ends the transfer
+		}
 		if g.leads || g.Leader() != n {
 			return nil
 		}

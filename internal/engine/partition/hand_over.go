@@ -16,6 +16,9 @@ const (
 	DrainMax   = 1500 * time.Millisecond
 )
 
+// transferPoll is how often a leader checks whether its hand-over has failed.
+const transferPoll = 100 * time.Millisecond
+
 // DrainTime is how long to wait for the links of a fence.
 func DrainTime(f sublist.Fence) time.Duration { return min(2*f.RoundTrip()+drainSlack, DrainMax) }
 
@@ -81,14 +84,14 @@ func (l *leader) transfer(transfer func()) {
 	l.unsubscribeAPI()
 	l.endDrain()
 	l.stop(func() {
-		if transfer(); p.Log() != nil && p.Log().Status().Stays { // no replica can take over
-			p.Do(l.continueLeading)
-			return
-		}
+		transfer()
+		log := p.Log()
 		p.env.Tasks.Go("hand over", func(ctx context.Context) {
-			if task.Sleep(ctx, HandOverMax) {
-				p.Do(l.continueLeading)
+			ctx, cancel := context.WithTimeout(ctx, HandOverMax)
+			defer cancel()
+			for (log == nil || !log.Status().Stays) && task.Sleep(ctx, transferPoll) { // it stays if no replica takes over
 			}
+			p.Do(l.continueLeading)
 		})
 	})
 }

@@ -13,6 +13,7 @@ import (
 	"dunlin/internal/core/forward"
 	"dunlin/internal/core/sublist"
 	"dunlin/internal/engine/broker"
+	"dunlin/internal/engine/consensus"
 	"dunlin/internal/engine/local"
 	"dunlin/internal/proto/wire"
 	"dunlin/internal/testkit/streamtest"
@@ -97,6 +98,31 @@ func TestLeaderWithoutSuccessorContinuesAtOnce(t *testing.T) {
 		s.API("STREAM.LEADER.STEPDOWN.S", "", nil)
 		if s.StreamInfo("S"); time.Since(began) > 100*time.Millisecond {
 			t.Errorf("the next call is answered after %s", time.Since(began))
+		}
+	})
+}
+
+// TestLeaderContinuesIfItsSuccessorDies: that server never learns that it should take over.
+func TestLeaderContinuesIfItsSuccessorDies(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := streamtest.NewCluster(t)
+		f.Create(`{"name":"S","subjects":["s"],"num_replicas":3}`)
+		time.Sleep(time.Second)
+		makeLeader(f, 1)
+		f.Expect("s", "", `"seq":1`)
+		time.Sleep(10 * time.Millisecond)
+		f.Mu.Lock()
+		f.Cut[[2]consensus.Node{1, 2}] = true
+		f.Mu.Unlock()
+		f.All()[1].Ask("$JS.API.STREAM.LEADER.STEPDOWN.S", `{"placement":{"preferred":"S2"}}`)
+		time.Sleep(10 * time.Millisecond)
+		p := f.All()[1].Engine.Partition("A", "S")
+		if p.Accepts() {
+			t.Fatal("the hand-over has not begun")
+		}
+		f.Kill(2)
+		if time.Sleep(200 * time.Millisecond); !p.Accepts() {
+			t.Error("the leader still waits")
 		}
 	})
 }
