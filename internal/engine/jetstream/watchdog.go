@@ -19,8 +19,11 @@ import (
 const (
 	watchEvery = 100 * time.Millisecond
 	// The disk hangs if an operation takes longer than slowMin, and slowFactor times as long as on the fastest other server.
-	// If all disks are slow, another leader would not help.
+	// If all disks are slow, another leader would not help. A message may wait for several writes, so slowTwice is enough
+	// for two in a row. An idle server forgets them after slowFor.
 	slowMin    = time.Second
+	slowTwice  = 400 * time.Millisecond
+	slowFor    = 10 * time.Second
 	slowFactor = 3
 	probeEvery = 5 * time.Second
 	probeBytes = 1 << 20
@@ -120,12 +123,12 @@ var errSlowDisk = errors.New("the disk hangs, or is much slower than those of th
 
 // checkDisk returns the reason why this server should not lead. fastest is the best WriteTime of the others.
 func (w *watchdog) checkDisk(fastest time.Duration) error {
-	took := w.writeTime()
+	took, twice := w.journal.RecentWrites(slowFor)
 	if w.journal.Refusing() != nil { // its writer may be waiting for space, not for the disk
-		took = w.timed.Waiting()
+		took, twice = 0, 0
 	}
-	if took > max(slowMin, slowFactor*fastest) {
-		return fmt.Errorf("%w: an operation in %s takes more than %s", errSlowDisk, w.o.Dir, took.Truncate(time.Second))
+	if took = max(took, w.timed.Waiting()); took > max(slowMin, slowFactor*fastest) || twice > max(slowTwice, slowFactor*fastest) {
+		return fmt.Errorf("%w: an operation in %s takes more than %s", errSlowDisk, w.o.Dir, took.Truncate(watchEvery))
 	}
 	return *w.refusing.Load()
 }

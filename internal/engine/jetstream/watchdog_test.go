@@ -86,6 +86,41 @@ func TestLeaderWithBadDisk(t *testing.T) {
 	}
 }
 
+// TestSteadilySlowDisk: no sync takes a second, but a message waits for several of them.
+func TestSteadilySlowDisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := streamtest.NewCluster(t)
+		f.Create(`{"name":"S","subjects":["s"],"num_replicas":3}`)
+		time.Sleep(2 * time.Second)
+		old := storeWithin(f, time.Second, "0")
+		f.All()[old].DelaySyncs(900 * time.Millisecond)
+		storeWithin(f, 3*time.Second, "1")
+		storeWithin(f, 3*time.Second, "2")
+		if storeWithin(f, time.Second, "3") == old {
+			t.Error("the server with the slow disk still leads")
+		}
+	})
+}
+
+// TestSlowWriteIsForgotten: it is the last write before the cluster goes idle.
+func TestSlowWriteIsForgotten(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := streamtest.NewCluster(t)
+		f.Create(`{"name":"S","subjects":["s"],"num_replicas":3}`)
+		time.Sleep(2 * time.Second)
+		follower := f.All()[storeWithin(f, time.Second, "0")%3+1]
+		time.Sleep(time.Second)
+		follower.DelaySyncs(2 * time.Second)
+		storeWithin(f, time.Second, "1")
+		if time.Sleep(1500 * time.Millisecond); follower.Engine.Unfit() == nil {
+			t.Fatal("the slow write was not noticed")
+		}
+		if time.Sleep(20 * time.Second); follower.Engine.Unfit() != nil {
+			t.Error(follower.Engine.Unfit())
+		}
+	})
+}
+
 // TestAllDisksAreSlow: nobody hands over, because it would not help.
 func TestAllDisksAreSlow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
