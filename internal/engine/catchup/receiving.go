@@ -8,6 +8,7 @@ import (
 	"io"
 	"math"
 
+	"dunlin/internal/core/meta"
 	"dunlin/internal/engine/consensus"
 	"dunlin/internal/engine/journal"
 	"dunlin/internal/engine/peerrpc"
@@ -99,7 +100,7 @@ func (c *Copier) read(ctx context.Context, s Stream, from io.Reader) error {
 	for ; err == nil; kind, body, err = peerrpc.ReadSection(from) {
 		switch {
 		case kind == peerrpc.SectionMessages:
-			err = add(s, into, body)
+			err = c.add(s, into, body)
 		case kind == peerrpc.SectionGaps && base != nil:
 			err = into.Remove(body)
 		case kind == peerrpc.SectionEnd && len(body) >= 16:
@@ -116,13 +117,24 @@ func (c *Copier) read(ctx context.Context, s Stream, from io.Reader) error {
 }
 
 // add adds messages to a snapshot, which may need the space of the replica's outdated files.
-func add(s Stream, into *replica.Copy, messages []byte) error {
-	if into.NeedsRoom() {
+func (c *Copier) add(s Stream, into *replica.Copy, messages []byte) error {
+	if into.NeedsRoom() && c.mostOthersAreUp(s.Assignment()) {
 		if err := s.Use(into.MakeRoom); err != nil {
 			return err
 		}
 	}
 	return into.Add(messages)
+}
+
+// mostOthersAreUp reports whether a stream may still have a majority without this server, as it had when the snapshot began.
+func (c *Copier) mostOthersAreUp(a *meta.Assignment) bool {
+	up := 0
+	for _, r := range a.Replicas {
+		if r.Server != c.net.Self && c.net.IsUp(r.Server) {
+			up++
+		}
+	}
+	return 2*up > len(a.Replicas)
 }
 
 // install replaces the replica's data by a snapshot. In the meantime, the replica takes no part in the log.
