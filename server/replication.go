@@ -48,7 +48,7 @@ func (s *streams) members(o *Options) *jetstream.Members {
 					list = append(list, jetstream.Peer{
 						Node: consensus.Node(h.Node), ID: h.ID, Name: h.Name, Cluster: h.Cluster, Tags: h.Tags,
 						Meta: journal.ID(h.Meta), Version: h.Level, Free: h.Free, FreeMemory: h.FreeMemory, Streams: h.Streams, Leaving: h.Leaving,
-						Capacity: h.Capacity, MemoryCapacity: h.MemoryCapacity, Unfit: h.Unfit, WriteTime: h.WriteTime, Runs: h.Runs, Outdated: h.Outdated,
+						Capacity: h.Capacity, MemoryCapacity: h.MemoryCapacity, Unfit: h.Unfit, WriteTime: h.WriteTime, Runs: h.Runs, Outdated: h.Outdated, Copy: h.Copy,
 					})
 				}
 			}

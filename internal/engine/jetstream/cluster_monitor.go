@@ -99,6 +99,9 @@ func (e *Engine) ClusterHealth(metaOnly bool) *sysapi.HealthFault {
 	if metaOnly {
 		return nil
 	}
+	if why := g.Losses.Unjoined(); why != "" {
+		return fault("%s", why)
+	}
 	leaders, why := e.surveyReplicas(g) // the leaders have to confirm that this server's replicas are current
 	if why != "" {
 		return fault("%s", why)

@@ -3,6 +3,7 @@ package metagroup
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"dunlin/internal/core/meta"
 	"dunlin/internal/engine/consensus"
@@ -51,10 +52,13 @@ func (ls *Losses) MissingReplicas(unopened func(*meta.Assignment) bool) string {
 		}
 		if self := g.Server(g.net.Self); !old.Twin && (self == nil || !self.Twin) && ls.dependOn(old.Node) == "" {
 			return fmt.Sprintf("this server is taking the place of the earlier server %q, and still lacks %s. Stop no other server. "+
-				"If this persists, a stream has no leader without that server: restore the old store_dir, or run: nats server cluster peer-remove %s", old.Name, what, peerrpc.PeerID(old.Node))
+				"If this persists, the others run an earlier version, or a stream has no leader without that server: restore the old store_dir, or run: nats server cluster peer-remove %s", old.Name, what, peerrpc.PeerID(old.Node))
 		}
 		return fmt.Sprintf("this server has a different store_dir from the earlier server %q, and lacks %s. Stop no other server. "+
 			"Restore the old store_dir, or if it is lost, run: nats server cluster peer-remove %s", old.Name, what, peerrpc.PeerID(old.Node))
+	}
+	if why := ls.standsIn(streams); why != "" {
+		return why
 	}
 	replaced := ls.removedNamesakes()
 	if replaced != nil && !members.Has(g.net.Self) {
@@ -75,6 +79,47 @@ func (ls *Losses) MissingReplicas(unopened func(*meta.Assignment) bool) string {
 		if s.InitialVoters != nil && s.Aside == "" && s.ReplicaOn(g.net.Self) != nil && (growing || unopened(s)) {
 			return fmt.Sprintf("JetStream stream '%s > %s' is not current", s.Account, s.Config.Name)
 		}
+	}
+	return ""
+}
+
+// standsIn explains that this server may have been started in the place of one with another name, which was already down
+// then. An operator would count all servers as healthy, although streams lack a replica.
+func (ls *Losses) standsIn(streams []*meta.Assignment) string {
+	g := ls.g
+	for _, old := range g.Servers() {
+		if old.Node == g.net.Self || old.Cluster != g.net.ClusterName() || g.net.IsUp(old.Node) || g.member.Witness.hasMet(old.Node) {
+			continue
+		}
+		var lacking []*meta.Assignment
+		for _, s := range streams {
+			if len(s.Replicas) > 1 && s.ReplicaOn(old.Node) != nil {
+				lacking = append(lacking, s)
+			}
+		}
+		if len(lacking) > 0 && !slices.ContainsFunc(lacking, func(s *meta.Assignment) bool { return s.ReplicaOn(g.net.Self) != nil }) {
+			return fmt.Sprintf("server %s has been down since before this one joined, and has replicas of %s. Stop no other server. "+
+				"Start it, or if this server replaces it, run: nats server cluster peer-remove %s",
+				old.Name, streamNames(lacking, func(*meta.Assignment) bool { return true }), peerrpc.PeerID(old.Node))
+		}
+	}
+	return ""
+}
+
+// redialedIn is how long the other servers of a cluster may need to connect to one that has just started.
+const redialedIn = 3 * time.Second
+
+// Unjoined explains that this server has begun a meta group without streams, although it may belong to another one: its
+// routes may name only itself, or servers that are empty, too. It returns "" otherwise.
+func (ls *Losses) Unjoined() string {
+	g := ls.g
+	joins, empty := g.merger.target() != 0, Query(g, func(st *meta.State) bool { return len(st.Streams) == 0 })
+	if other := g.merger.foreignPeer(); other != nil && other.Cluster == g.net.ClusterName() && (joins || empty) {
+		return fmt.Sprintf("server %s keeps streams with other servers than this one, and the two groups have not been joined yet. "+
+			"If this persists, see its /healthz", other.Name)
+	}
+	if empty && len(g.Servers()) <= 1 && time.Since(g.member.Witness.opened) < redialedIn {
+		return "this server has no streams and no other servers yet, and waits a moment for them to connect"
 	}
 	return ""
 }

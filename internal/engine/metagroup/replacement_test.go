@@ -148,3 +148,41 @@ func TestHealthAfterARemoval(t *testing.T) {
 		mustBeHealthy(f, 1)
 	})
 }
+
+// TestReplacementUnderAnotherName: nobody can tell that it is one, so it is not healthy until the old server is removed.
+func TestReplacementUnderAnotherName(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := streamtest.NewCluster(t, func(c *streamtest.Cluster) { c.Discover = true })
+		f.Until("$JS.API.STREAM.CREATE.S", `{"name":"S","subjects":["s"],"num_replicas":3}`, `"did_create":true`)
+		time.Sleep(2 * time.Second)
+		f.Kill(3)
+		f.Start(4, disk.NewMem())
+		if healthy, reason := awaitHealthy(f, 4, 10*time.Second); healthy || !strings.Contains(reason, "peer-remove") {
+			t.Fatalf("healthy: %t; %s", healthy, reason)
+		}
+		expectSystem(f.MetaLeader(), "SERVER.REMOVE", `{"peer":"S3"}`, `"success":true`)
+		mustBeHealthy(f, 4)
+		f.AwaitReplicas("S", 0, "S1", "S2", "S4")
+	})
+}
+
+// TestEmptySeedServer: its routes name only itself, so it begins a group of its own before the others have connected.
+func TestEmptySeedServer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := streamtest.NewCluster(t, func(c *streamtest.Cluster) { c.Discover = true })
+		f.Until("$JS.API.STREAM.CREATE.S", `{"name":"S","subjects":["s"],"num_replicas":3}`, `"did_create":true`)
+		time.Sleep(2 * time.Second)
+		f.Kill(1)
+		f.Mu.Lock()
+		f.Configured, f.Island = 1, map[consensus.Node]int{11: 1}
+		f.Mu.Unlock()
+		f.Start(11, disk.NewMem())
+		if healthy, _ := awaitHealthy(f, 11, 2*time.Second); healthy {
+			t.Fatal("it is healthy before the others have connected")
+		}
+		f.JoinIslands()
+		if healthy, reason := awaitHealthy(f, 11, 30*time.Second); !healthy || f.All()[11].Engine.Partition("A", "S") == nil {
+			t.Fatalf("healthy: %t, but it should be once it has the stream; %s", healthy, reason)
+		}
+	})
+}

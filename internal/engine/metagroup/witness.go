@@ -34,7 +34,8 @@ const (
 	// savePeersEvery is how often the progress of the others is written while they keep running.
 	savePeersEvery = 30 * time.Second
 
-	outdatedAdvice = "Start the other servers. If most of them were restored, restore all from the same backup, or run: nats server cluster rescue"
+	outdatedAdvice = "Start the other servers. If most of them were restored, stop all, and only then restore each one again from the same backup; " +
+		"or run: nats server cluster rescue. A copy of a running server needs an empty store_dir"
 )
 
 var errOutdated = errors.New("the store_dir is older than another server remembers it; it was probably restored from an old snapshot, or copied")
@@ -61,6 +62,7 @@ type Witness struct {
 	all     *peerrpc.Members // including outdated servers
 	journal *journal.Progress
 	votes   *consensus.Votes
+	opened  time.Time
 	runs    history // as at the start; nil if the server has no identity of its own
 
 	recorded atomic.Bool                                 // the file has the current run
@@ -70,13 +72,15 @@ type Witness struct {
 
 	mu      sync.Mutex
 	seen    map[consensus.Node]raftid.Run
-	changed bool // since the file was written
+	met     map[consensus.Node]bool // since the start, including servers of earlier versions
+	changed bool                    // since the file was written
 }
 
 // Open reads what this server remembers, and records that it has started. It returns the members without the outdated
 // ones.
 func (w *Witness) Open(all *peerrpc.Members, j *journal.Progress, votes *consensus.Votes) (*peerrpc.Members, error) {
 	w.all, w.journal, w.votes, w.urgent = all, j, votes, make(chan struct{}, 1)
+	w.met, w.opened = map[consensus.Node]bool{}, time.Now()
 	barred := map[consensus.Node]standing{}
 	if w.barred.Store(&barred); w.m.stored.fixed {
 		return all, nil
@@ -147,9 +151,16 @@ func (w *Witness) Up(node consensus.Node) {
 	w.review()
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if (*w.barred.Load())[node] != excluded {
+	if w.met[node] = true; (*w.barred.Load())[node] != excluded {
 		w.m.net.Up(node)
 	}
+}
+
+// hasMet reports whether this server has ever been connected to another one, as far as it remembers.
+func (w *Witness) hasMet(node consensus.Node) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.met[node] || w.seen[node].ID != 0
 }
 
 // Down reports that another server is down. It may come back with another disk.
@@ -229,7 +240,7 @@ func (w *Witness) watch(ctx context.Context) {
 		for _, p := range w.review() {
 			v, g := verdict{Server: p.ID, Run: history(p.Runs).current().ID}, w.m.Group()
 			w.m.net.Tell(p.Node, v)
-			if g == nil || !w.m.net.HasLeader(g.log, nil) {
+			if g == nil || p.Copy || !w.m.net.HasLeader(g.log, nil) { // a copy must not replace an original that is restarting
 				continue
 			}
 			listed := g.Server(p.Node)

@@ -210,10 +210,13 @@ func TestCopyDoesNotReplaceTheOriginal(t *testing.T) {
 		original, options := f.Kill(3), f.Options
 		f.Options = func(o *jetstream.Options) { options(o); o.Server = "S3-copy" }
 		f.Start(3, old)
-		mustBeHealthy(f.Cluster, f.awaitRenewal())
-		time.Sleep(20 * time.Second)
+		added := f.awaitRenewal()
+		if healthy, reason := awaitHealthy(f.Cluster, added, 20*time.Second); healthy || !strings.Contains(reason, "S3 has been down") {
+			t.Fatalf("the copy is healthy: %t; %s", healthy, reason)
+		}
 		f.Options = options
 		f.Start(3, original)
+		mustBeHealthy(f.Cluster, added)
 		mustBeHealthy(f.Cluster, 3)
 		f.publish(3)
 		f.AwaitReplicas("S", 3, "S1", "S2", "S3")

@@ -59,6 +59,8 @@ type Peer struct {
 	// that its disk has lost some of that.
 	Runs     []raftid.Run
 	Outdated bool
+	// Copy means that it has run beside another server with its number.
+	Copy bool
 
 	// Unfit means that its disk cannot store messages now. WriteTime is that of its journal; earlier versions report 0.
 	Unfit     bool

@@ -46,7 +46,10 @@ type Link struct {
 	busy     atomic.Bool           // the reader is in Options.Receive
 	gone     atomic.Bool           // the other server is: see Net.Gone
 
-	shadowed  atomic.Bool // another server has the same number, so the frames of this one are dropped
+	shadowed   atomic.Bool // another server has the same number, so the frames of this one are dropped
+	copied     atomic.Bool // it has been shadowed for long
+	unshadowed int64       // when it last was not; for the goroutine that watches
+
 	oversized atomic.Bool // a frame above FrameMax has been logged
 
 	parts parts // for the reader

@@ -44,6 +44,8 @@ type Hello struct {
 	// Runs are its latest starts, with how far its disk got. Outdated means that it knows that its disk has lost some of that.
 	Runs     []raftid.Run `json:"runs,omitempty"`
 	Outdated bool         `json:"outdated,omitempty"`
+	// Copy is set by Net.Peers: the server has run beside another one with its number.
+	Copy bool `json:"-"`
 	// Started is when its Net began, in ns since 1970. The Net sets it.
 	Started int64 `json:"started,omitempty"`
 }
@@ -176,7 +178,9 @@ func (n *Net) Peers() []Hello {
 	up := *n.up.Load()
 	list := make([]Hello, 0, len(up))
 	for _, node := range slices.Sorted(maps.Keys(up)) {
-		list = append(list, *up[node].hello.Load())
+		h := *up[node].hello.Load()
+		h.Copy = up[node].copied.Load()
+		list = append(list, h)
 	}
 	return list
 }
@@ -283,6 +287,11 @@ func (n *Net) present(w *watcher, before map[uint64]*Link) map[uint64]*Link {
 	for _, l := range links {
 		if h := l.hello.Load(); h != nil {
 			l.shadowed.Store(h.Node == self || up[h.Node] != nil && up[h.Node].hello.Load().ID != h.ID)
+			if !l.shadowed.Load() {
+				l.unshadowed = now
+			} else if now-max(l.unshadowed, l.opened) > 2*int64(silentMax) {
+				l.copied.Store(true)
+			}
 		}
 	}
 	for node, l := range before {
