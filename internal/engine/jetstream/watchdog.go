@@ -70,7 +70,9 @@ func (w *watchdog) inspect(ctx context.Context) {
 }
 
 // writeTime is how long the journal's last write took, or how long any operation has been waiting for the disk.
-func (e *Engine) writeTime() time.Duration { return max(e.journal.WriteTime(), e.timed.Waiting()) }
+func (e *Engine) writeTime() time.Duration {
+	return max(e.journal.Stopwatch.WriteTime(), e.timed.Waiting())
+}
 
 // recover has the streams opened again when the journal has failed or its directory is gone, as soon as the disk works.
 // It does not if that would lose the messages of streams in memory.
@@ -123,7 +125,7 @@ var errSlowDisk = errors.New("the disk hangs, or is much slower than those of th
 
 // checkDisk returns the reason why this server should not lead. fastest is the best WriteTime of the others.
 func (w *watchdog) checkDisk(fastest time.Duration) error {
-	took, twice := w.journal.RecentWrites(slowFor)
+	took, twice := w.journal.Stopwatch.RecentWrites(slowFor)
 	if w.journal.Refusing() != nil { // its writer may be waiting for space, not for the disk
 		took, twice = 0, 0
 	}

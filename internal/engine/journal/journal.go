@@ -122,7 +122,7 @@ type Journal struct {
 	progress  Progress
 	syncs     atomic.Int64
 	syncTime  atomic.Int64
-	stopwatch stopwatch
+	Stopwatch Stopwatch
 }
 
 // Syncs returns how many syncs there were since the start, and how long they took in total. Work that can wait leaves

@@ -89,7 +89,7 @@ func Open(o Options) (*Journal, *Report, error) {
 	j := &Journal{o: o, lock: lock, wake: make(chan struct{}, 1)}
 	j.table.groups, j.table.older = map[ID]*entries{}, o.Older
 	j.queue.groups = map[ID]*Group{}
-	j.queue.room.L, j.stopwatch.zero = &j.queue.mu, time.Now()
+	j.queue.room.L, j.Stopwatch.zero = &j.queue.mu, time.Now()
 	report := &Report{Progress: &j.progress}
 	err = j.recover(report)
 	if err == nil {

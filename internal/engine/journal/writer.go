@@ -46,7 +46,7 @@ func (j *Journal) run(ctx context.Context) {
 	for more := true; more && err == nil; {
 		more = j.take(ctx)
 		syncs := j.syncs.Load()
-		j.stopwatch.start()
+		j.Stopwatch.start()
 		if more && len(j.w.waiting)+len(j.w.moving) > 0 {
 			err = j.commit(ctx)
 		} else {
@@ -58,7 +58,7 @@ func (j *Journal) run(ctx context.Context) {
 		if err == nil {
 			err = j.resize()
 		}
-		j.stopwatch.stop(j.syncs.Load() != syncs)
+		j.Stopwatch.stop(j.syncs.Load() != syncs)
 	}
 	if err != nil {
 		j.fail(fmt.Errorf("cannot write the journal; no stream accepts changes until the disk works again (a single server must then be restarted): %w", err))
