@@ -30,6 +30,8 @@ type State struct {
 	// Rescued lists groups that had lost a majority of their servers, and have continued as this one. If one of them
 	// has a leader after all, it joins like any other group; servers without a leader may join, too.
 	Rescued []raftid.Group `json:"rescued,omitempty"`
+	// RescuedAt is when that last happened, as a Unix time in ns. No command depends on it.
+	RescuedAt int64 `json:"rescued_at,omitempty"`
 	// Tombstones are deleted streams, most recent last. A late command must not bring one back.
 	Tombstones []Tombstone `json:"ended,omitempty"`
 

@@ -63,7 +63,7 @@ func (e *Engine) restart() {
 func (e *Engine) Receive(frame []byte) error { return e.env.Net.Receive(frame) }
 
 // Up reports that another server is up.
-func (e *Engine) Up(node consensus.Node) { e.member.Witness.Up(node) }
+func (e *Engine) Up(node consensus.Node) { e.member.Up(node) }
 
 // Down reports that another server is down.
 func (e *Engine) Down(node consensus.Node) { e.member.Witness.Down(node) }

@@ -1,6 +1,7 @@
 package jetstream
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -84,7 +85,7 @@ func (e *Engine) ClusterHealth(metaOnly bool) *sysapi.HealthFault {
 	if e.member.WasRemoved() {
 		return fault("this server was removed from the cluster; start it with an empty store_dir")
 	}
-	if why := e.member.Witness.Fault(); why != "" {
+	if why := cmp.Or(e.member.Witness.Fault(), e.member.Stranded()); why != "" {
 		return fault("%s", why)
 	}
 	g := e.member.Group()

@@ -18,6 +18,7 @@ import (
 	"dunlin/internal/core/account"
 	"dunlin/internal/core/meta"
 	"dunlin/internal/engine/catalog"
+	"dunlin/internal/engine/consensus"
 	"dunlin/internal/engine/journal"
 	"dunlin/internal/engine/metagroup"
 	"dunlin/internal/engine/partition"
@@ -199,6 +200,7 @@ func (e *Engine) open() error {
 // Close closes all streams. Everything that was acknowledged is already on disk.
 func (e *Engine) Close() (err error) {
 	e.HandOver() // first, so that clients of other servers go on with the next leaders
+	e.member.SayFarewell(func(server consensus.Node) bool { return e.answerBehind(server, nil).Behind != nil })
 	tenants := e.env.Stop()
 	e.api.Close()
 	for _, t := range tenants {

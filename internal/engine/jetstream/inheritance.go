@@ -31,7 +31,7 @@ func (e *Engine) isInherited(a *meta.Assignment) bool {
 
 // awaitsReplica reports whether a stream of the catalog cannot be opened until this server has a replica of it again.
 func (e *Engine) awaitsReplica(a *meta.Assignment) bool {
-	return e.isInherited(a) && a.InitialVoters != nil
+	return e.isInherited(a) && a.InitialVoters != nil || a != nil && e.member.HasAbandoned(a.ID)
 }
 
 // hasFiles reports whether a stream has a directory here, even if the catalog does not list it.

@@ -149,7 +149,7 @@ func (rc *reconciler) convertToGroup(have, next *meta.Assignment) error {
 // serveStream opens a stream that the catalog lists, or passes it the assignment if it is open.
 func (rc *reconciler) serveStream(g *metagroup.Group, have, want *meta.Assignment, rescued bool) error {
 	t := rc.env.Tenant(want.Account)
-	if t == nil || t.Limits() == nil {
+	if t == nil || t.Limits() == nil || rc.member.HasAbandoned(want.ID) {
 		return nil
 	}
 	if p := rc.env.Partition(want.ID); p != nil && p == rc.unopened[want.ID] && p.Fault() != nil {

@@ -242,20 +242,8 @@ func (m *Member) receiveInvitation(body []byte) error {
 	if err := json.Unmarshal(body, &in); err != nil || in.Group == 0 || len(in.InitialVoters) == 0 {
 		return fmt.Errorf("an invitation of another server is not valid: %w", cmp.Or(err, errors.New("it names no group or no voters")))
 	}
-	m.Host.Abandon(in.Lost)
-	if in.Removed {
-		m.removedAt.CompareAndSwap(0, time.Now().UnixNano())
-	}
-	// A server that has been running beside its successor does not take over when that one is restarted.
-	if in.Removed && in.Replaced && time.Since(time.Unix(0, m.removedAt.Load())) < succeedAfter {
-		m.Renew(errors.New("another store_dir has taken the place of this one in the meantime"))
-	} else if in.Removed {
-		if !m.removed.Swap(true) {
-			m.Log.Error("This server was removed from the cluster. To let it keep streams again, start it with an empty store_dir")
-		}
-	}
-	if in.Removed {
-		return nil
+	if in.Removed || in.Lost != nil {
+		return m.receiveRemoval(&in)
 	}
 	if g := m.Group(); g != nil {
 		if in.Instead == g.ID && !(in.Leaderless && m.net.HasLeader(g.log, nil)) {

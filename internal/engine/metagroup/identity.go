@@ -31,7 +31,11 @@ type identity struct {
 	// Former are the numbers that the server has given up, and JournalDamage is the damage that it has done so for.
 	Former        []consensus.Node `json:"former,omitempty"`
 	JournalDamage []string         `json:"journal_damage,omitempty"`
-	fixed         bool             // given by the options, and not read from the disk
+	// Last means that all other servers of the group have stopped before this one: see farewells.
+	Last bool `json:"last,omitempty"`
+	// Removed is set once the server has been told that its number was removed from the cluster.
+	Removed *removal `json:"removed,omitempty"`
+	fixed   bool     // given by the options, and not read from the disk
 }
 
 func (o *Options) identityPath() string { return filepath.Join(o.Dir, identityFile) }
@@ -61,7 +65,18 @@ func (m *Member) saveIdentity(id *identity) error {
 	if m.stored != nil {
 		id.Former, id.JournalDamage = m.stored.Former, m.stored.JournalDamage
 	}
+	id.Removed = m.removal.Load()
 	return m.Options.saveIdentity(id)
+}
+
+// amendIdentity changes the stored identity. The caller holds joining.
+func (m *Member) amendIdentity(change func(*identity)) error {
+	id := new(identity)
+	if err := disk.ReadSealed(m.FS, m.identityPath(), identityMagic, id); err != nil {
+		return err
+	}
+	change(id)
+	return m.saveIdentity(id)
 }
 
 // CheckAlone refuses a directory whose streams are shared with other servers: on its own, this server would miss their

@@ -60,15 +60,17 @@ type Member struct {
 	Witness Witness
 
 	net       *peerrpc.Network
-	stored    *identity             // as it was read at the start
-	givenNode consensus.Node        // in tests
-	current   atomic.Pointer[Group] // nil until this server belongs to a group
-	removed   atomic.Bool           // the meta leader has reported that this server was removed
-	renewing  atomic.Bool           // see Renew
-	removedAt atomic.Int64          // when the meta leader first reported that, as a Unix time in ns
+	stored    *identity               // as it was read at the start
+	givenNode consensus.Node          // in tests
+	current   atomic.Pointer[Group]   // nil until this server belongs to a group
+	removal   atomic.Pointer[removal] // nil unless this server has been told that it was removed
+	renewing  atomic.Bool             // see Renew
+	removedAt atomic.Int64            // when the meta leader first reported the removal in this run, as a Unix time in ns
+	farewells farewells
 
-	joining  sync.Mutex // held while this server is joining a group
-	promised promise    // guarded by joining
+	joining        sync.Mutex // held while this server is joining a group
+	promised       promise    // guarded by joining
+	removalUnsaved bool       // guarded by joining
 
 	mu       sync.Mutex
 	warned   map[consensus.Node]bool // the servers that warnOnce has reported
@@ -79,12 +81,15 @@ type Member struct {
 // Open reads the identity of this server, or creates one.
 func Open(o Options, members *peerrpc.Members) (m *Member, err error) {
 	m = &Member{Options: o, givenNode: members.Node, warned: map[consensus.Node]bool{}}
-	m.Witness.m = m
+	m.Witness.m, m.farewells.m = m, m
 	id := &identity{Node: members.Node, Meta: fixedGroup, InitialVoters: members.InitialVoters, fixed: true}
 	if members.InitialVoters == nil {
 		if id, err = m.loadIdentity(members.Node); err != nil {
 			return nil, err
 		}
+	}
+	if m.removal.Store(id.Removed); id.Removed != nil {
+		m.Log.Error(removedText)
 	}
 	m.stored, err = m.finishRescue(id)
 	return m, err
@@ -104,6 +109,7 @@ func (m *Member) Start(n *peerrpc.Network) error {
 	peerrpc.Serve(n, "leaderless", m.answerLeaderless)
 	peerrpc.Serve(n, "rescue", m.answerRescue)
 	peerrpc.Serve(n, "unrelated", m.answerUnrelated)
+	peerrpc.Serve(n, "farewell", m.farewells.receive)
 	m.Witness.start()
 	if m.stored.Meta != 0 {
 		return m.joinGroup(m.stored)
@@ -111,9 +117,6 @@ func (m *Member) Start(n *peerrpc.Network) error {
 	m.Tasks.Go("bootstrap", m.bootstrap)
 	return nil
 }
-
-// WasRemoved reports whether the meta leader has told this server that it was removed from the cluster.
-func (m *Member) WasRemoved() bool { return m.removed.Load() }
 
 // NameOf is the name that the metadata has for a server, or "".
 func (m *Member) NameOf(node consensus.Node) string {
@@ -199,6 +202,7 @@ func (m *Member) joinGroup(id *identity) error {
 	if err != nil {
 		return err
 	}
+	m.farewells.reset(id.Last)
 	m.current.Store(g)
 	m.net.Changed.Notify()
 	g.tasks.Go("reconcile", g.reconcile)

@@ -19,9 +19,10 @@ import (
 )
 
 // Two groups that can reach each other merge, for example when two clusters that both have streams are connected. The
-// group with the smaller number stays. The other one
+// streams of the group that stays win any conflict. That is the one that was never rescued, or rescued earlier, and
+// otherwise the one with the smaller number; but a rescued group outlasts those that it continues. The other one
 //
-//  1. asks whether a majority of the first one is up,
+//  1. asks whether a majority of the first one is up, and agrees that it stays,
 //  2. agrees to join it: from then on, its own metadata does not change,
 //  3. adds its servers and streams to the first one, and reports when that is complete.
 //
@@ -40,6 +41,7 @@ var (
 	errOlder       = errors.New("a server has an older version, or one that is down had it")
 	errUnreachable = errors.New("none of their servers can be reached")
 	errOthers      = errors.New("most of those servers cannot be reached, or have an older version")
+	errYields      = errors.New("their servers are to join these instead")
 	errSilent      = errors.New("their servers do not answer")
 )
 
@@ -47,6 +49,8 @@ var (
 type importRequest struct {
 	Into journal.ID   `json:"into"`
 	What *meta.Import `json:"what"`
+	// RescuedAt is that of the joining group: see merger.rescuedAt.
+	RescuedAt int64 `json:"rescued_at,omitempty"`
 }
 
 // importCall is the message that carries an importRequest.
@@ -62,7 +66,7 @@ type importResponse struct {
 // merger makes a group join another one.
 type merger struct{ g *Group }
 
-// run joins a group with a smaller number, if there is one. Only the leader does that.
+// run joins a group that is to stay, if there is one. Only the leader does that.
 func (mg *merger) run(ctx context.Context) {
 	var merging bool
 	var apart, joined time.Time
@@ -102,7 +106,7 @@ func (mg *merger) joinOther(ctx context.Context) error {
 	g := mg.g
 	into := mg.target()
 	if into == 0 {
-		if into = mg.smallerGroup(); into == 0 {
+		if into = mg.candidate(); into == 0 {
 			return nil
 		}
 		if !g.Upgraded() {
@@ -124,14 +128,35 @@ func (mg *merger) joinOther(ctx context.Context) error {
 	return nil
 }
 
-// smallerGroup is the smallest group that another server belongs to, if its number is smaller than this one's.
-func (mg *merger) smallerGroup() (group journal.ID) {
-	for _, p := range mg.g.member.liveServers() {
-		if p.Meta != 0 && p.Meta < cmp.Or(group, mg.g.ID) {
-			group = p.Meta
+// candidate is the group to ask whether this one may join it, 0 for none. A rescued group tries all that it sees.
+func (mg *merger) candidate() journal.ID {
+	g, rescued := mg.g, mg.rescuedAt() != 0
+	var groups []journal.ID
+	for _, p := range g.net.Peers() {
+		if p.Meta != 0 && p.Meta != g.ID && (rescued || p.Meta < g.ID) && !g.hasAbsorbed(p.Meta) && !g.continues(p.Meta) {
+			groups = append(groups, p.Meta)
 		}
 	}
-	return group
+	switch {
+	case groups == nil:
+		return 0
+	case rescued:
+		return groups[rand.IntN(len(groups))]
+	}
+	return slices.Min(groups)
+}
+
+// rescuedAt is when this group was rescued: 0 if never, and 1 if an earlier version has not recorded when.
+func (mg *merger) rescuedAt() int64 {
+	return Query(mg.g, func(st *meta.State) int64 { return max(st.RescuedAt, int64(oneIf(len(st.Rescued) > 0))) })
+}
+
+// yieldsTo reports whether a request is the first step of a group that is to stay, rather than join this one.
+func (mg *merger) yieldsTo(req *importRequest) bool {
+	if im := req.What; im.Servers != nil || im.Streams != nil || im.Complete || mg.g.continues(im.Group) || mg.g.hasAbsorbed(im.Group) {
+		return false
+	}
+	return cmp.Or(cmp.Compare(req.RescuedAt, mg.rescuedAt()), cmp.Compare(req.What.Group, mg.g.ID)) <= 0
 }
 
 // mergeWait is how long calls about the list of streams wait for another group that is silent.
@@ -197,7 +222,7 @@ func (mg *merger) export() (batches []*meta.Import) {
 // request.
 func (mg *merger) importInto(ctx context.Context, into journal.ID, what *meta.Import) (err error) {
 	for wait := importWaitMin; wait <= importWaitMax && mg.g.IsLeader() && ctx.Err() == nil; wait *= 2 {
-		if err = mg.requestImport(ctx, wait, &importRequest{into, what}); !errors.Is(err, errSilent) {
+		if err = mg.requestImport(ctx, wait, &importRequest{into, what, mg.rescuedAt()}); !errors.Is(err, errSilent) {
 			return err
 		}
 	}
@@ -244,6 +269,9 @@ func (m *Member) receiveImport(req *importRequest) string {
 	}
 	if !g.Upgraded() {
 		return errOlder.Error()
+	}
+	if g.merger.yieldsTo(req) {
+		return errYields.Error()
 	}
 	if err := g.Propose(m.Tasks.Context(), &meta.Command{Import: req.What}); err != nil {
 		return err.Error()

@@ -49,6 +49,7 @@ func (r *Renewal) Renew(why error) error {
 	default:
 		id.Former = append(id.Former, id.Node)
 	}
+	id.Last, id.Removed = false, nil
 	if id.Node = r.newNode(id.Node); id.Meta == 0 {
 		id.Promised = promise{}
 		r.adoptGroup(id)

@@ -9,6 +9,7 @@ import (
 	"math/rand/v2"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"dunlin/internal/base/disk"
 	"dunlin/internal/core/meta"
@@ -182,7 +183,7 @@ func (g *Group) rescueState(lost []consensus.Node) (*savedState, error) {
 	if st.Joins != 0 {
 		return nil, errMerging
 	}
-	st.Version, st.Rescued = meta.Version, append(st.Rescued, g.ID)
+	st.Version, st.Rescued, st.RescuedAt = meta.Version, append(st.Rescued, g.ID), time.Now().UnixNano()
 	for _, node := range lost {
 		_, _ = st.Apply(at, &meta.Command{Remove: node}) // only a merge could refuse it
 	}
