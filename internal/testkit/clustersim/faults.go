@@ -30,6 +30,8 @@ var episodes = map[string]func(operator){
 	"partition": operator.partition,
 	"storm":     operator.storm,
 	"commands":  operator.administer,
+	"edit":      operator.missedEdit,
+	"grow":      operator.growInTrouble,
 	"evacuate":  operator.evacuate,
 	"remove":    operator.removeServer,
 	"rescue":    operator.rescue,

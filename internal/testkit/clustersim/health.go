@@ -26,6 +26,11 @@ func (w *world) callSystem(name, body string) error {
 	return w.callAs(w.anyProcess(), func(p *process) *nats.Conn { return p.sys }, name, body, new(any))
 }
 
+// callThrough calls the API through one server.
+func (w *world) callThrough(m *machine, name, body string, into any) error {
+	return w.callAs(m.running.Load(), func(p *process) *nats.Conn { return p.app }, name, body, into)
+}
+
 func (w *world) callAs(p *process, client func(*process) *nats.Conn, name, body string, into any) error {
 	if p == nil {
 		return errDown
@@ -42,8 +47,7 @@ func (w *world) callAs(p *process, client func(*process) *nats.Conn, name, body 
 
 // askToLead makes a server the leader of the stream, with a call through that server.
 func (s *stream) askToLead(m *machine) error {
-	return s.w.callAs(m.running.Load(), func(p *process) *nats.Conn { return p.app },
-		"STREAM.LEADER.STEPDOWN."+s.name, fmt.Sprintf(`{"placement":{"preferred":%q}}`, m), new(any))
+	return s.w.callThrough(m, "STREAM.LEADER.STEPDOWN."+s.name, fmt.Sprintf(`{"placement":{"preferred":%q}}`, m), new(any))
 }
 
 // mustCall repeats a call until it succeeds.
