@@ -20,6 +20,7 @@ var episodes = map[string]func(operator){
 	"power":     operator.powerFailure,
 	"disk":      operator.badDisk,
 	"damage":    operator.damage,
+	"latent":    operator.latentDamage,
 	"empty":     operator.emptyDisk,
 	"snapshot":  operator.oldSnapshot,
 	"forgotten": operator.forgottenMessages,

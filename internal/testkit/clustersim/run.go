@@ -68,21 +68,26 @@ func (w *world) drain() {
 
 // compareReplicas makes each replica the leader, and reads all its messages.
 func (s *stream) compareReplicas() {
-	w := s.w
 	for _, m := range s.hosts {
-		w.note("read %s from %s", s.name, m)
-		w.until(repairTime, func() error {
-			if err := s.inspect(); err != nil || s.hosts[0] == m {
-				return err
-			}
-			return fmt.Errorf("%s does not lead %s: %v", m, s.name, s.askToLead(m))
-		})
-		switch {
-		case s.keepsAll():
-			w.until(repairTime, func() error { return s.readAll(m) })
-		case s.kind == keyValue:
-			s.read(m)
+		s.readFrom(m)
+	}
+}
+
+// readFrom does that for one replica.
+func (s *stream) readFrom(m *machine) {
+	w := s.w
+	w.note("read %s from %s", s.name, m)
+	w.until(repairTime, func() error {
+		if err := s.inspect(); err != nil || s.hosts[0] == m {
+			return err
 		}
+		return fmt.Errorf("%s does not lead %s: %v", m, s.name, s.askToLead(m))
+	})
+	switch {
+	case s.keepsAll():
+		w.until(repairTime, func() error { return s.readAll(m) })
+	case s.kind == keyValue:
+		s.read(m)
 	}
 }
 
