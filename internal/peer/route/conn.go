@@ -54,8 +54,7 @@ type Conn struct {
 	mode      atomic.Pointer[string]
 	leaving   map[string]uint32 // accounts that this pool connection stops carrying, each with the PONG that confirms it; under Peer.mu
 
-	requests requests
-	answers  answers
+	*traffic            // nil until the other server has logged in
 	reading  sync.Mutex // held while the reader may change answers; others only try to take it
 	silence  silence
 

@@ -245,7 +245,7 @@ func (c *Conn) compress(mode string, info *routewire.Info) {
 
 // introduced handles the first INFO that counts.
 func (c *Conn) introduced(info *routewire.Info) {
-	c.stage = known
+	c.stage, c.traffic = known, new(traffic)
 	c.ReadWide(true)
 	c.peerHeaders = info.Headers
 	c.peerLeaves = info.LNOC || info.LN

@@ -27,6 +27,12 @@ const (
 	pullsMax        = 8192
 )
 
+// traffic is what a connection remembers of both directions.
+type traffic struct {
+	requests requests
+	answers  answers
+}
+
 // requests are what a connection has sent. The queue's lock guards them.
 type requests struct {
 	newer, older requestList
@@ -178,7 +184,7 @@ func (l *Link) noteRequest(c *Conn, m *wire.Msg, b *sublist.Batch) {
 
 // noteAnswer lists a message that has arrived, if it may answer a listed request.
 func (c *Conn) noteAnswer(m *wire.Msg) {
-	if len(m.Reply) == 0 && c.Now()-c.requests.lastAt.Load() < 2*requestAge {
+	if len(m.Reply) == 0 && c.traffic != nil && c.Now()-c.requests.lastAt.Load() < 2*requestAge {
 		c.answers.add(m.Subject, c.Now())
 	}
 }
@@ -186,6 +192,10 @@ func (c *Conn) noteAnswer(m *wire.Msg) {
 // forgetInterest removes the other server's interest after the connection has ended, and then passes the unanswered
 // requests to the standbys of their accounts.
 func (c *Conn) forgetInterest() {
+	if c.traffic == nil {
+		c.Forget()
+		return
+	}
 	c.Lock()
 	sent := &requests{newer: c.requests.newer, older: c.requests.older, pulls: c.requests.pulls, olderPulls: c.requests.olderPulls}
 	c.requests.newer, c.requests.older, c.requests.pulls, c.requests.olderPulls, c.requests.sweepAt = requestList{}, requestList{}, nil, nil, 0
