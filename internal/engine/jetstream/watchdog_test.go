@@ -311,3 +311,17 @@ func TestOutOfFileDescriptors(t *testing.T) {
 		}
 	}
 }
+
+// TestStepDownToABadDisk: the stream would pause until that server had handed it back.
+func TestStepDownToABadDisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := streamtest.NewCluster(t)
+		f.Create(`{"name":"S","subjects":["s"],"num_replicas":3}`)
+		time.Sleep(2 * time.Second)
+		sick := storeWithin(f, time.Second, "0")%3 + 1
+		diskFaults["full"](f.All()[sick])
+		storeWithin(f, time.Second, "1")
+		time.Sleep(2 * time.Second)
+		f.ExpectError("STREAM.LEADER.STEPDOWN.S", fmt.Sprintf(`{"placement":{"preferred":"S%d"}}`, sick), "no replacement peer")
+	})
+}

@@ -71,7 +71,7 @@ func (r clusterRequest) successor(log *consensus.Log, servers map[consensus.Node
 			continue
 		}
 		known = true
-		if !other.Learner && peerrpc.IsCurrent(other) && n.IsUp(node) && r.g.Placer.Matches(node, prefer) {
+		if !other.Learner && !other.Unfit && peerrpc.IsCurrent(other) && n.IsUp(node) && r.g.Placer.Matches(node, prefer) {
 			next = other.Replica
 		}
 	}
