@@ -15,7 +15,7 @@ var ErrForgotten = errors.New("the store_dir lacks commands that this server has
 
 // hasForgotten reports whether a message proves that. A heartbeat only commits what its receiver has confirmed.
 func (g *Group) hasForgotten(m *pb.Message) bool {
-	return m.GetType() == pb.MsgHeartbeat && m.GetCommit() > g.log.last.Index && g.storing == 0 && m.GetTerm() >= g.log.saved.Vote.Term
+	return m.GetType() == pb.MsgHeartbeat && m.GetCommit() > max(g.log.last.Index, g.appended) && m.GetTerm() >= g.log.saved.Vote.Term
 }
 
 // Reinstate lets the only replica of a group continue with its entries, although its vote may have been lost. The group

@@ -50,12 +50,13 @@ type Group struct {
 	changed uint64           // the last one that was applied, 0 if there was none since the start
 	confirm journal.Position // an entry after that from this leader; its index is 0 until it is stored
 
-	up      func(Node) bool // whether a replica's server is up
-	asleep  bool
-	quiet   int // ticks since something last happened
-	turn    int // ticks until it campaigns, because the leader is gone; 0: normal elections
-	storing int // writes that are not synced yet
-	backoff backoff
+	up       func(Node) bool // whether a replica's server is up
+	asleep   bool
+	quiet    int    // ticks since something last happened
+	turn     int    // ticks until it campaigns, because the leader is gone; 0: normal elections
+	storing  int    // writes that are not synced yet
+	appended uint64 // the last entry in any of these writes, or in an earlier one
+	backoff  backoff
 
 	unfit      bool // see tickFitness
 	leaderless int  // ticks
@@ -258,7 +259,7 @@ func (g *Group) collect(e *Effects) error {
 
 func (g *Group) store(e *Effects, m *pb.Message) {
 	for _, entry := range m.GetEntries() {
-		e.Append = append(e.Append, toDisk(entry))
+		e.Append, g.appended = append(e.Append, toDisk(entry)), entry.GetIndex()
 	}
 	g.noteChanges(m.GetEntries())
 	if n := len(e.Append); n > 0 && g.confirm.Term != 0 && g.confirm.Index == 0 {

@@ -7,6 +7,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	pb "go.etcd.io/raft/v3/raftpb"
+
 	"dunlin/internal/base/disk"
 	"dunlin/internal/engine/journal"
 )
@@ -95,4 +97,36 @@ func TestJournalsAreFull(t *testing.T) {
 			}
 		})
 	}
+}
+
+// TestVoteDoesNotWaitForTheJournal: the caller is the reader of a connection, or the clock of all groups.
+func TestVoteDoesNotWaitForTheJournal(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fs := &stallingDisk{FS: disk.NewMem()}
+		c := &cluster{t: t, nodes: map[Node]*node{}, wrap: func(*disk.Mem) disk.FS { return fs }}
+		n := c.boot(2, disk.NewMem())
+		n.join(2)
+		filler, err := n.journal.Join(testGroup+1, journal.Position{}, silentOwner{}, false)
+		if err != nil {
+			t.Fatal(err)
+		}
+		resume, index := fs.stall(), uint64(1)
+		for _, size := range []int{10_000, 1} {
+			for err = nil; err == nil; index++ {
+				err = filler.TryAppend(journal.Position{Index: index, Term: 1}, journal.Control, make([]byte, size))
+			}
+			index--
+		}
+		if !errors.Is(err, journal.ErrBusy) {
+			t.Fatal(err)
+		}
+		ask := &pb.Message{Type: pb.MsgVote.Enum(), From: new(uint64(1)), To: new(uint64(2)), Term: new(uint64(5))}
+		n.log.step(func() (Effects, error) { return n.log.group.Receive(ask) })
+		resume()
+		time.Sleep(time.Second)
+		if vote, _ := n.groups.o.Votes.Of(testGroup, 2); vote.For != 1 {
+			t.Errorf("the stored vote is %+v", vote)
+		}
+		c.kill(n)
+	})
 }
