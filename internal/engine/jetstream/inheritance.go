@@ -29,9 +29,10 @@ func (e *Engine) isInherited(a *meta.Assignment) bool {
 	return a != nil && e.env.Net != nil && !a.Deleted && a.Replicas != nil && a.ReplicaOn(e.env.Net.Self) == nil
 }
 
-// awaitsReplica reports whether a stream of the catalog cannot be opened until this server has a replica of it again.
+// awaitsReplica reports whether a stream of the catalog cannot be opened until this server has a replica of it again. A
+// stream that had no other replica waits for the metadata: the catalog may be too old to know that it has got some.
 func (e *Engine) awaitsReplica(a *meta.Assignment) bool {
-	return e.isInherited(a) && a.InitialVoters != nil || a != nil && e.member.HasAbandoned(a.ID)
+	return e.isInherited(a) && (a.InitialVoters != nil || e.member.HadNumber(a.Replicas[0].Server)) || a != nil && e.member.HasAbandoned(a.ID)
 }
 
 // hasFiles reports whether a stream has a directory here, even if the catalog does not list it.
@@ -148,8 +149,10 @@ func (rc *reconciler) inherit(g *metagroup.Group, have, want *meta.Assignment) (
 	case !decided:
 		if want != nil && want.Deleted {
 			rc.closeStream(have.ID)
+		} else if want != nil && want.InitialVoters == nil && have.InitialVoters == nil && g.Server(self) != nil && rc.env.Partition(have.ID) == nil {
+			err = rc.serveStream(g, have, have, false) // metadata that lists the new number is recent
 		}
-		return nil, true, nil
+		return nil, true, err
 	case former == nil && have.InitialVoters == nil: // the directory was copied from another server
 		return have, false, nil
 	case want == nil && !g.Wrote(have): // a rescue has lost the stream's creation

@@ -294,3 +294,29 @@ func TestDamagedVoteInTheJournal(t *testing.T) {
 		f.awaitRepair(13, true)
 	})
 }
+
+// TestLostJournalKnewOfMoreReplicas: the catalog still says that the stream is only here. Serving it would fork it.
+func TestLostJournalKnewOfMoreReplicas(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newDamagedCluster(t)
+		catalog, err := disk.Read(f.All()[3].FS, "js/catalog")
+		if err != nil {
+			t.Fatal(err)
+		}
+		f.Until("$JS.API.STREAM.UPDATE.ONE", `{"name":"ONE","subjects":["ONE"],"num_replicas":3}`, `"num_replicas":3`)
+		time.Sleep(5 * time.Second)
+		fs := f.Kill(3)
+		changeFile(t, fs, "js/catalog", func([]byte) []byte { return catalog })
+		streamtest.EachFile(t, fs, "js/journal", func(name string, _ []byte) { changeFile(t, fs, name, fileDamage["deleted"]) })
+		f.Start(3, fs)
+		self := f.Restart(3)
+		for range 100 {
+			if p := f.All()[self].Engine.Partition("A", "ONE"); p != nil && !p.Replicated() {
+				t.Fatal("the stream is served without its other replicas")
+			}
+			time.Sleep(100 * time.Millisecond)
+		}
+		f.awaitRepair(self, false)
+		f.Expect("ONE", "message", fmt.Sprint(`"seq":`, f.stored+1))
+	})
+}

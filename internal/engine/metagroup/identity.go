@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"math/rand/v2"
 	"path/filepath"
+	"slices"
 
 	"dunlin/internal/base/disk"
 	"dunlin/internal/engine/consensus"
@@ -78,6 +79,9 @@ func (m *Member) amendIdentity(change func(*identity)) error {
 	change(id)
 	return m.saveIdentity(id)
 }
+
+// HadNumber reports whether this server has given up that number.
+func (m *Member) HadNumber(node consensus.Node) bool { return slices.Contains(m.stored.Former, node) }
 
 // CheckAlone refuses a directory whose streams are shared with other servers: on its own, this server would miss their
 // decisions, and forget its votes.
