@@ -14,6 +14,7 @@ import (
 	"sync"
 
 	"dunlin/internal/base/disk"
+	"dunlin/internal/base/task"
 	"dunlin/internal/core/meta"
 	"dunlin/internal/engine/consensus"
 	"dunlin/internal/engine/journal"
@@ -42,7 +43,7 @@ type Catalog struct {
 	dir string
 	log replica.Log
 
-	saving chan struct{} // full while the file is written, which may take long
+	saving task.LongMutex // held while the file is written, which may take long
 
 	mu          sync.Mutex
 	assignments map[journal.ID]*meta.Assignment
@@ -68,7 +69,7 @@ type entry struct {
 // Open reads the existing catalog.
 func Open(fs disk.FS, dir string, j *journal.Journal) (*Catalog, error) {
 	c := &Catalog{fs: fs, dir: dir, assignments: map[journal.ID]*meta.Assignment{}, waiting: map[journal.Position]chan error{}, early: map[journal.Position]error{}}
-	c.checkpointed, c.saving = map[journal.ID]bool{}, make(chan struct{}, 1)
+	c.checkpointed = map[journal.ID]bool{}
 	if err := c.load(); err != nil {
 		return nil, err
 	}
@@ -343,8 +344,8 @@ func (c *Catalog) checkNew() error {
 
 // Save writes the file, so that the log need not keep what it contains.
 func (c *Catalog) Save() error {
-	c.saving <- struct{}{}
-	defer func() { <-c.saving }()
+	c.saving.Lock()
+	defer c.saving.Unlock()
 	c.mu.Lock()
 	if !c.changed {
 		c.mu.Unlock()

@@ -25,7 +25,7 @@ func (e *Engine) joinCluster(r recovery, report *journal.Report) error {
 		return err
 	}
 	o := e.memberOptions()
-	o.Catalog, o.Host = e.catalog, &reconciler{Engine: e, Locker: e.changing, unopened: map[journal.ID]*partition.Partition{}}
+	o.Catalog, o.Host = e.catalog, &reconciler{Engine: e, Locker: &e.changing, unopened: map[journal.ID]*partition.Partition{}}
 	m, err := metagroup.Open(o, e.o.Members)
 	if err != nil {
 		return err

@@ -79,13 +79,6 @@ type (
 // ErrReopening explains why a server has no engine after Options.Restart.
 var ErrReopening = errors.New("the streams of this server are being opened again")
 
-// longLock is a lock that may be held for a long time, while files are being opened.
-type longLock chan struct{}
-
-func (l longLock) Lock() { l <- struct{}{} }
-
-func (l longLock) Unlock() { <-l }
-
 // Engine manages the streams of a server.
 type Engine struct {
 	o       Options
@@ -105,8 +98,8 @@ type Engine struct {
 	surveyed       atomic.Pointer[survey] // the last one that found no fault
 	accountChanges atomic.Uint64          // counts the calls of Enable
 
-	changing  longLock // held while accounts or the metadata open and close partitions
-	reserving longLock // held outside a cluster while a stream reserves space
+	changing  task.LongMutex // held while accounts or the metadata open and close partitions
+	reserving task.LongMutex // held outside a cluster while a stream reserves space
 }
 
 // Open opens the directory and finds out which streams exist. Accounts get theirs when they are enabled.
@@ -117,7 +110,7 @@ func Open(o Options) (*Engine, error) {
 		o.FS = timed
 	}
 	o.FS = disk.Tolerant(o.FS, func(text string) { o.Log.Warn(text) })
-	e := &Engine{o: o, timed: timed, changing: make(longLock, 1), reserving: make(longLock, 1), log: o.Log, tasks: o.Tasks.Child("jetstream")}
+	e := &Engine{o: o, timed: timed, log: o.Log, tasks: o.Tasks.Child("jetstream")}
 	if err := o.FS.MakeDir(o.Dir); err != nil {
 		return nil, fmt.Errorf("cannot create their folder: %w; set store_dir (-sd) to a folder that the server can write to", err)
 	}

@@ -42,8 +42,8 @@ type Group struct {
 
 	admitting sync.Mutex // held while the leader checks a command and appends it
 
-	saving   sync.Mutex // held while the file is written
-	replaced bool       // guarded by saving: the server belongs to another group
+	saving   task.LongMutex // held while the file is written
+	replaced bool           // guarded by saving: the server belongs to another group
 
 	mu           sync.Mutex
 	state        meta.State
