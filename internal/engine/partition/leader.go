@@ -155,7 +155,7 @@ func (l *leader) stop(then func()) {
 }
 
 func (l *leader) stopIfSettled() {
-	if then := l.stopping; then != nil && len(l.proposals) == 0 {
+	if then := l.stopping; then != nil && len(l.proposals) == 0 && (l.doubtedBytes == 0 || !l.p.handingOver.Load()) {
 		l.p.out.pub.FlushAll()
 		l.stopping = nil
 		then()
