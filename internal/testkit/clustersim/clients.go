@@ -116,7 +116,7 @@ func (s *stream) work() {
 
 const key = "key"
 
-// read returns the revision of the key, which must not be older than any that a client has seen before.
+// read returns the revision of the key, which must not be older than any that was acknowledged before.
 func (s *stream) read(via *machine) (revision uint64, ok bool) {
 	known := s.revision.Load()
 	m, err := s.request(via, &nats.Msg{Subject: "$JS.API.DIRECT.GET." + s.name + "." + s.name + "." + key})
@@ -124,12 +124,11 @@ func (s *stream) read(via *machine) (revision uint64, ok bool) {
 		return 0, false
 	}
 	if revision, _ = strconv.ParseUint(m.Header.Get(nats.JSSequence), 10, 64); revision > 0 {
-		s.check(s.ledger.saw(idOf(m), revision))
+		s.check(s.ledger.read(idOf(m), revision))
 	}
 	if revision < known {
 		s.check(fmt.Errorf("a client of %s has read revision %d after %d was stored", via, revision, known))
 	}
-	s.sawRevision(revision)
 	return revision, true
 }
 

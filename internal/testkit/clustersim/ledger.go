@@ -10,7 +10,7 @@ import (
 type ledger struct {
 	mu        sync.Mutex
 	lastID    int
-	highest   uint64         // of all sequences that were seen
+	highest   uint64         // of all sequences that a leader has acknowledged or delivered
 	idAt      map[uint64]int // by sequence
 	sequence  map[int]uint64 // by ID
 	jobs      map[int]bool   // acknowledged messages for workers, and whether one has got them
@@ -29,15 +29,23 @@ func (l *ledger) begin() (id int, taken uint64) {
 	return l.lastID, l.highest
 }
 
-// last returns the highest sequence that a client has seen.
+// last returns the highest sequence that the leader is known to have reached.
 func (l *ledger) last() uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.highest
 }
 
-// saw records the sequence of a message.
+// saw records the sequence that a leader has given for a message.
 func (l *ledger) saw(id int, seq uint64) error {
+	l.mu.Lock()
+	l.highest = max(l.highest, seq)
+	l.mu.Unlock()
+	return l.read(id, seq)
+}
+
+// read is saw for a direct get. A former leader may answer that, and may have applied more than a slow successor.
+func (l *ledger) read(id int, seq uint64) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if id < 1 || id > l.lastID {
@@ -49,7 +57,7 @@ func (l *ledger) saw(id int, seq uint64) error {
 	if other, known := l.sequence[id]; known && other != seq {
 		return fmt.Errorf("message %d is stored twice, at %d and %d", id, other, seq)
 	}
-	l.idAt[seq], l.sequence[id], l.highest = id, seq, max(l.highest, seq)
+	l.idAt[seq], l.sequence[id] = id, seq
 	return nil
 }
 

@@ -35,7 +35,7 @@ type stream struct {
 	ledger *ledger
 	expect atomic.Pointer[expectation] // nil while the stream need not work
 
-	revision atomic.Uint64 // of the key, the highest that a client has seen
+	revision atomic.Uint64 // of the key, the highest that was acknowledged
 	updated  sync.Map      // revisions that an update has replaced
 
 	// For the operator, as of the last health check.
