@@ -7,7 +7,9 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"time"
 
+	"dunlin/internal/base/task"
 	"dunlin/internal/core/meta"
 	"dunlin/internal/engine/consensus"
 	"dunlin/internal/engine/journal"
@@ -100,7 +102,7 @@ func (c *Copier) read(ctx context.Context, s Stream, from io.Reader) error {
 	for ; err == nil; kind, body, err = peerrpc.ReadSection(from) {
 		switch {
 		case kind == peerrpc.SectionMessages:
-			err = c.add(s, into, body)
+			err = c.add(ctx, s, into, body)
 		case kind == peerrpc.SectionGaps && base != nil:
 			err = into.Remove(body)
 		case kind == peerrpc.SectionEnd && len(body) >= 16:
@@ -116,10 +118,23 @@ func (c *Copier) read(ctx context.Context, s Stream, from io.Reader) error {
 	return err
 }
 
+// othersWait is how long a server that has just started may need to connect to the other replicas.
+const othersWait = 3 * time.Second
+
 // add adds messages to a snapshot, which may need the space of the replica's outdated files.
-func (c *Copier) add(s Stream, into *replica.Copy, messages []byte) error {
-	if into.NeedsRoom() && c.mostOthersAreUp(s.Assignment()) {
-		if err := s.Use(into.MakeRoom); err != nil {
+func (c *Copier) add(ctx context.Context, s Stream, into *replica.Copy, messages []byte) error {
+	if into.NeedsRoom() {
+		ctx, cancel := context.WithTimeout(ctx, othersWait)
+		defer cancel()
+		spare := task.Await(ctx, func(w *task.Waiter) bool {
+			w.Watch(&c.net.Changed)
+			return c.mostOthersAreUp(s.Assignment())
+		})
+		err := s.Use(func(r *replica.Replica) error {
+			r.Spare = r.Spare && spare
+			return into.MakeRoom(r)
+		})
+		if err != nil {
 			return err
 		}
 	}
