@@ -104,6 +104,7 @@ func (c *lagging) countSent(limit int) (sent *atomic.Int64, blocked *atomic.Bool
 	sent, blocked = new(atomic.Int64), new(atomic.Bool)
 	c.Mu.Lock()
 	defer c.Mu.Unlock()
+	c.InOrder = true // otherwise the follower drops the pieces that overtake the first one, and they are never repeated
 	c.Drop = func(to consensus.Node, frame []byte) bool {
 		if to != c.away || frame[0] != frameSnapshot {
 			return false

@@ -41,7 +41,8 @@ type Cluster struct {
 	Loss         int                        // percentage of lost frames
 	Delay        time.Duration              // maximum random delay of a frame
 	GatewayDelay time.Duration              // additional delay between clusters
-	frames       time.Duration              // counts the frames between clusters, to keep them in order
+	InOrder      bool                       // frames do not overtake each other, as between clusters
+	frames       time.Duration              // counts the frames, to keep them in order
 	Drop         func(to consensus.Node, frame []byte) bool
 	Island       map[consensus.Node]int           // servers on different islands cannot reach each other
 	Skew         map[consensus.Node]time.Duration // the error of each server's clock

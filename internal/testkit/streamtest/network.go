@@ -29,6 +29,9 @@ func (c *Cluster) send(from consensus.Node) func(to consensus.Node, frame []byte
 		if c.Clusters[from] != c.Clusters[to] {
 			c.frames++
 			delay += c.GatewayDelay + c.frames // they arrive in order
+		} else if c.InOrder {
+			c.frames++
+			delay += c.frames
 		}
 		c.Mu.Unlock()
 		return !lost && s.Tasks.Go("frame", func(context.Context) {
