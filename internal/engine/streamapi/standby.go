@@ -242,6 +242,8 @@ func (sb *standby) answerLost(r *account.Request, led map[string]bool) {
 	key, held := sb.keyOf([]byte(r.Subject))
 	to, call := jsapi.ParseAddress(r.Subject)
 	switch {
+	case held && key.kind == heldAck && !r.Partial && jsapi.ParseAck(r.Payload).Kind == jsapi.AckDone:
+		sb.resend(r) // also if the other server had handed over: it may have ended before it passed this on
 	case held && key.kind != heldGet && !led[key.stream]: // another server has received it, too
 	case held && key.kind == heldPull:
 		sb.returnPull(r)
