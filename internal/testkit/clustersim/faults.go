@@ -93,7 +93,7 @@ func (w operator) powerFailure() {
 var diskFaults = map[string]func(*machine){
 	"full disk":           func(m *machine) { m.disk.SetSpace(0) },
 	"hanging disk":        func(m *machine) { m.syncDelay.Store(int64(time.Hour)) },
-	"slow disk":           func(m *machine) { m.syncDelay.Store(int64(m.w.between(100*time.Millisecond, 3*time.Second))) },
+	"slow disk":           func(m *machine) { m.syncDelay.Store(int64(m.w.between(m.w.slowSyncMin(), 3*time.Second))) },
 	"failing writes":      failing(syscall.EIO, disk.OpWrite),
 	"failing syncs":       failing(syscall.EIO, disk.OpSync, disk.OpSyncDir),
 	"no space at a sync":  failing(syscall.ENOSPC, disk.OpSync),

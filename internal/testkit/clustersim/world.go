@@ -74,6 +74,15 @@ func (w *world) newMachine(name string, index int) *machine {
 	return &machine{w: w, name: name, addr: netip.AddrFrom4([4]byte{10, 0, 0, byte(index + 1)}), disk: disk.NewMem()}
 }
 
+// slowSyncMin is the fastest sync of a slow disk. Servers only give way to others from 0.4 s on. Below that, the disk has to
+// keep up with the clients, and with tiny batches it does not.
+func (w *world) slowSyncMin() time.Duration {
+	if w.journal.Batch < 64<<10 {
+		return 450 * time.Millisecond
+	}
+	return 100 * time.Millisecond
+}
+
 // spreadOut puts the machines into one room, one region or the whole world, or moves only the first one far away.
 func (w *world) spreadOut() {
 	shape := w.random.IntN(5)
