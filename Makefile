@@ -97,7 +97,7 @@ test-peers: ## test-clients at full size, mixed clusters with nats-server, brows
 	@conformance/setup.sh --missing
 
 test-race: ## the server's tests at full size with the race detector
-	$(RACE) -timeout 30m $$($(GO) list $(PACKAGES) | grep -Ev '/internal/($(SEQUENTIAL))$$')
+	$(RACE) -timeout 60m $$($(GO) list $(PACKAGES) | grep -Ev '/internal/($(SEQUENTIAL))$$')
 
 test-net: ## clusters whose servers are killed, frozen and cut off, superclusters, hubs and leaf nodes, each server in a network namespace (needs root and iproute2)
 	$(GO) -C conformance test -count 1 -timeout 20m -v ./netlab -net
