@@ -138,10 +138,18 @@ func (sb *standby) Hold(m *wire.Msg, watched bool) bool {
 	return true
 }
 
+// ackLeaderWait is how long acknowledgements are held. No answer could make their clients repeat them, so they outlast an
+// election between distant servers.
+const ackLeaderWait = 10 * time.Second
+
 // release sends a queue once a leader subscribes to subj. If none does in time, it answers the clients.
 func (sb *standby) release(ctx context.Context, key heldKey, subj string) {
 	s := sb.svc
-	ctx, cancel := context.WithTimeout(ctx, leaderWait)
+	wait := leaderWait
+	if key.kind == heldAck {
+		wait = ackLeaderWait
+	}
+	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
 	var interest task.Signal
 	defer s.Account.Watch(subj, interest.Notify).Stop()
