@@ -148,6 +148,7 @@ func TestNobodyTakesOver(t *testing.T) {
 		first := w.Ask("$JS.API.CONSUMER.MSG.NEXT.S.c", "")
 		time.Sleep(900 * time.Millisecond)
 		again := w.Ask("$JS.API.CONSUMER.MSG.NEXT.S.c", "")
+		synctest.Wait() // otherwise the hand-over waits until the others have confirmed the leader for this request
 		f.Mu.Lock()
 		for other := range consensus.Node(3) {
 			f.Cut[[2]consensus.Node{leader, other + 1}] = true
