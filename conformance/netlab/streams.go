@@ -294,7 +294,10 @@ func (f *Records) read(client int, nc *nats.Conn, key string) (now register, ok 
 	return now, true
 }
 
-// write returns false if there was no response.
+// leaderLost is the error for a publish that was on its way to a leader that died. It may have been stored.
+const leaderLost = 10008
+
+// write returns false if it is not known whether the value was stored.
 func (f *Records) write(client int, nc *nats.Conn, c call) bool {
 	m := &nats.Msg{Subject: fmt.Sprintf("$KV.%s.%s", f.bucket, c.key), Data: strconv.AppendInt(nil, int64(c.write), 10),
 		Header: nats.Header{jetstream.ExpectedLastSubjSeqHeader: {strconv.FormatUint(c.replace, 10)}}}
@@ -306,7 +309,7 @@ func (f *Records) write(client int, nc *nats.Conn, c call) bool {
 	switch {
 	case errors.Is(err, nats.ErrNoResponders):
 		return true
-	case errors.As(err, &refused):
+	case errors.As(err, &refused) && refused.ErrCode != leaderLost:
 		if refused.ErrCode != wrongRevision {
 			return true
 		}
