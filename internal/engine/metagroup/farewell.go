@@ -100,7 +100,7 @@ func (fw *farewells) review() {
 	}
 }
 
-// reset begins anew in a group. The caller holds Member.joining.
+// reset forgets the farewells when the server joins a group. The caller holds Member.joining.
 func (fw *farewells) reset(last bool) {
 	fw.mu.Lock()
 	defer fw.mu.Unlock()
