@@ -13,10 +13,10 @@ import (
 )
 
 // A call reaches every server that may lead. If a link stalls, one of them gets it long after another has executed it.
-// A second deletion would then hit a new stream with the same name, and a second update would undo later ones. That
-// server may not know yet that it has been replaced, or it may have been elected since.
+// A second deletion would then hit a new stream or server with the same name, and a second update would undo later ones.
+// That server may not know yet that it has been replaced, or it may have been elected since.
 
-// acceptChange accepts a call that deletes or updates a stream, unless it is late.
+// acceptChange accepts a call that deletes, updates or moves something, unless it is late.
 func (s *Service) acceptChange(to *jsapi.Address, m *wire.Msg, b *sublist.Batch) bool {
 	g := s.group()
 	if g == nil {
@@ -27,7 +27,10 @@ func (s *Service) acceptChange(to *jsapi.Address, m *wire.Msg, b *sublist.Batch)
 		now := g.Lookup(s.Account.Name, to.Stream)
 		return now != nil && (known == nil || now.ID != known.ID)
 	}
-	if to.Call == jsapi.StreamDelete {
+	if to.Call != jsapi.StreamDelete && to.Call != jsapi.StreamUpdate { // an operator's call, which may affect any stream
+		changed = func() bool { return true }
+	}
+	if to.Call != jsapi.StreamUpdate {
 		fence := s.metaFence.Load()
 		early = fence != nil && fence.Holds(b)
 	} else if p := s.Partition([]byte(to.Stream)); p != nil && p.Log() != nil {
@@ -75,7 +78,7 @@ func (a *API) fenceMetaTerms(ctx context.Context) {
 		services := slices.Collect(maps.Values(a.services))
 		a.mu.RUnlock()
 		for _, s := range services {
-			if s.Limits() != nil {
+			if s.answersAll() {
 				s.metaFence.Store(new(s.Account.Fence()))
 			}
 		}

@@ -81,6 +81,11 @@ func TestLateUpdateAtAReplacedLeader(t *testing.T) {
 
 // TestLateDeleteAtANewLeader: n0 becomes the meta leader while its route from the client's server is stalled.
 func TestLateDeleteAtANewLeader(t *testing.T) {
+	t.Run("stream", func(t *testing.T) { lateAtANewLeader(t, "plain", "STREAM.DELETE.S", `"success":true`) })
+	t.Run("account", func(t *testing.T) { lateAtANewLeader(t, "admin", "ACCOUNT.PURGE.$G", `"initiated":true`) })
+}
+
+func lateAtANewLeader(t *testing.T, user, call, done string) {
 	var servers topo.Cluster
 	slow := topo.NewRelay(t)
 	for i := range 3 {
@@ -112,18 +117,19 @@ func TestLateDeleteAtANewLeader(t *testing.T) {
 	create()
 	lead("n2")
 	testkit.Eventually(t, "n1 knows the leader", func() bool { _, err := far.AccountInfo(t.Context()); return err == nil })
+	caller := testkit.ConnectAs(t, servers[1], user)
 	slow.Hold()
-	answers := testkit.Receive(t, far.Conn(), "answer")
-	if err := far.Conn().PublishRequest("$JS.API.STREAM.DELETE.S", "answer", nil); err != nil {
+	answers := testkit.Receive(t, caller, "answer")
+	if err := caller.PublishRequest("$JS.API."+call, "answer", nil); err != nil {
 		t.Fatal(err)
 	}
-	if got := answers(testkit.Patience); !strings.Contains(got, `"success":true`) {
+	if got := answers(testkit.Patience); !strings.Contains(got, done) {
 		t.Fatal(got)
 	}
 	create()
 	lead("n0")
 	slow.Release()
-	if got := answers(time.Second); strings.Contains(got, `"success":true`) { // there is none if the route has been given up
+	if got := answers(time.Second); strings.Contains(got, done) { // there is none if the route has been given up
 		t.Error("the new stream was deleted, too")
 	}
 }

@@ -142,12 +142,15 @@ func (s *Service) dispatch(to *jsapi.Address, m *wire.Msg, b *sublist.Batch) boo
 		return s.Pull(to, m, b)
 	case jsapi.DirectGet:
 		return s.DirectGet(to, m, b)
-	case jsapi.StreamDelete, jsapi.StreamUpdate:
-		return s.acceptChange(to, m, b)
 	case jsapi.StreamPurge, jsapi.ConsumerDelete, jsapi.ConsumerReset:
 		// An earlier leader may have executed its copy, and a second time would undo what clients have done since.
 		if p := s.Partition([]byte(to.Stream)); p != nil && p.PrecedesTerm(b) {
 			return s.accept(to, m, b, func(r *request) { r.fail(jsapi.ErrClusterNotAvail) })
+		}
+	case jsapi.StreamCreate: // a late copy takes nothing away
+	default:
+		if proposingCalls[to.Call] {
+			return s.acceptChange(to, m, b)
 		}
 	}
 	return s.accept(to, m, b, (*request).start)
