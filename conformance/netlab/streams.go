@@ -454,6 +454,9 @@ func (f *Records) Mark() {
 func (f *Records) Noticed() string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	all := slices.Sorted(slices.Values(f.longest))
-	return fmt.Sprintf("publishers waited at most: p50 %.2f s, max %.2f s; %d calls failed", all[len(all)/2].Seconds(), all[len(all)-1].Seconds(), f.failed)
+	byServer := make([]time.Duration, len(f.conns))
+	for i, wait := range f.longest {
+		byServer[i%len(f.conns)] = max(byServer[i%len(f.conns)], wait.Round(10*time.Millisecond))
+	}
+	return fmt.Sprintf("longest wait of the publishers that started on each server: %v; %d calls failed", byServer, f.failed)
 }
