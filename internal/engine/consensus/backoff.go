@@ -1,6 +1,7 @@
 package consensus
 
 import (
+	"cmp"
 	"slices"
 
 	"go.etcd.io/raft/v3"
@@ -21,6 +22,24 @@ type backoff struct {
 	slowdown int    // ticks per tick of Raft while voting; 0 if there was no election since a leader last committed
 	skipped  int    // ticks since the last one of Raft
 	answered []Node // the voters that have answered this member's request for votes
+
+	yielded  bool // it has given way to another member since the last leader or election
+	yielding int  // ticks for which it still does
+}
+
+// yieldTicks is how long a member gives way. The other one needs a round trip to begin its election.
+const yieldTicks = 7
+
+// yields reports whether a message is dropped, so that this member does not become a candidate. Between distant servers,
+// requests for pre-votes cross, all of them are granted, and the votes are split. So a member gives way to one with a
+// longer log, or with the same log and a smaller number. It does that only once, because the other one may be unable to win.
+func (g *Group) yields(m *pb.Message) bool {
+	b, last := &g.backoff, g.log.last
+	if m.GetType() == pb.MsgPreVote && !b.yielded && g.leader == 0 &&
+		cmp.Or(cmp.Compare(m.GetLogTerm(), last.Term), cmp.Compare(m.GetIndex(), last.Index), cmp.Compare(g.self, Node(m.GetFrom()))) > 0 {
+		b.yielded, b.yielding = true, yieldTicks
+	}
+	return b.yielding > 0 && m.GetType() == pb.MsgPreVoteResp && !m.GetReject()
 }
 
 // noteElection follows the progress of elections. newTerm reports that the term has risen in this step.
@@ -28,7 +47,7 @@ func (g *Group) noteElection(status *raft.BasicStatus, newTerm bool) {
 	b := &g.backoff
 	switch {
 	case status.Lead != 0:
-		b.voting = false
+		b.voting, b.yielded, b.yielding = false, false, 0
 		if g.log.applied.Term == status.GetTerm() { // a leader that is deposed before it commits counts as a failure
 			b.slowdown = 0
 		}

@@ -138,9 +138,14 @@ func (w *timedWorld) kill(dead *server) {
 	dead.crash()
 	clear(w.waiting)
 	w.pass(w.roundTrip / 2) // the end of a connection arrives after its last messages
+	w.reportLoss(dead, 50)
+}
+
+// reportLoss tells the running servers, up to so many milliseconds apart, that one is gone.
+func (w *timedWorld) reportLoss(dead *server, apart int) {
 	for _, i := range w.Perm(len(w.servers)) {
 		if s := w.servers[i]; s.group != nil {
-			w.pass(time.Duration(w.IntN(50)) * time.Millisecond)
+			w.pass(time.Duration(w.IntN(apart)) * time.Millisecond)
 			delete(s.up, dead.self)
 			s.do(s.group.Lost(dead.self, 0))
 		}
@@ -210,6 +215,30 @@ func TestElectionsFinish(t *testing.T) {
 	}
 }
 
+// TestDistantCandidatesDoNotCollide: a turn is shorter than a round trip, so several replicas ask for pre-votes at the same
+// time. One election is enough nevertheless: two round trips for it, one for the first commit, and one to spare.
+func TestDistantCandidatesDoNotCollide(t *testing.T) {
+	for _, roundTrip := range []time.Duration{300 * time.Millisecond, 480 * time.Millisecond} {
+		for _, size := range []int{3, 5} {
+			t.Run(fmt.Sprintf("%d servers, round trip %s", size, roundTrip), func(t *testing.T) {
+				for seed := *first; seed < *first+uint64(*seeds); seed++ {
+					w := newTimedWorld(t, seed, size, conditions{roundTrip: roundTrip})
+					leader, _ := w.elect(time.Minute)
+					w.pass(3 * time.Second)
+					w.propose(leader)
+					w.pass(time.Duration(w.IntN(2)) * instant)
+					leader.crash()
+					w.pass(roundTrip/2 + 2*instant + time.Duration(w.IntN(2))*time.Second) // after silence, Raft's own time-outs end, too
+					w.reportLoss(leader, 400)
+					if _, took := w.elect(time.Minute); took > 500*time.Millisecond+4*roundTrip {
+						t.Errorf("seed %d: the election has taken %s", seed, took)
+					}
+				}
+			})
+		}
+	}
+}
+
 // TestSplitVoteIsRepeatedAtOnce: two candidates that have voted for themselves do not wait for a time-out.
 func TestSplitVoteIsRepeatedAtOnce(t *testing.T) {
 	w := newTimedWorld(t, 1, 3, conditions{})
@@ -220,6 +249,7 @@ func TestSplitVoteIsRepeatedAtOnce(t *testing.T) {
 	for _, s := range w.servers {
 		if s != leader {
 			s.notice(leader)
+			s.group.backoff.yielded = true // otherwise only one becomes a candidate
 			s.do(s.group.Campaign())
 		}
 	}

@@ -36,7 +36,8 @@
 // # Elections
 //
 // Nobody interrupts an election for a second or two, plus the time that its own disk needs. That time doubles with each
-// election that fails, so distant servers and slow disks delay a leader, but do not prevent one.
+// election that fails, so distant servers and slow disks delay a leader, but do not prevent one. Members that ask for
+// pre-votes at the same time let one of them go first, so votes are rarely split.
 //
 // A replica that cannot store or apply commands ([Log.SetUnfit], [Groups.SetUnfit]) hands over, and campaigns last.
 //

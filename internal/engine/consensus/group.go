@@ -162,6 +162,9 @@ func (g *Group) Receive(m *pb.Message) (Effects, error) {
 		if err := g.noteMessage(m); err != nil {
 			return err
 		}
+		if g.yields(m) {
+			return nil
+		}
 		if bytes.Equal(m.GetContext(), decided) {
 			return g.learn(m)
 		}

@@ -48,6 +48,7 @@ func (g *Group) rests() bool {
 // passTime does the part of a tick that Raft itself does not handle.
 func (g *Group) passTime() error {
 	g.quiet++
+	g.backoff.yielding = max(0, g.backoff.yielding-1)
 	if g.turn == 0 && g.splitVote() {
 		g.takeTurn(0)
 	}
