@@ -295,13 +295,17 @@ func TestPowerFailsWhileCatchingUp(t *testing.T) {
 		c.publish(500)
 		c.Expect("$JS.API.STREAM.PURGE.S", `{"keep":600}`, `"success":true`)
 		size := c.limitSpace()
-		for changes := 1; c.Snapshots.Load() == 0; changes += 2 + short.Stride() {
+		for changes, done := 1, false; !done; changes += 2 + short.Stride() {
 			if changes > 300 {
 				t.Fatal("the follower makes no progress")
 			}
 			c.Start(c.away, c.disk)
 			c.disk.CrashAt(c.disk.Changes() + changes)
 			time.Sleep(20 * time.Second)
+			if s := c.All()[c.away]; s != nil { // the power may also fail between the end of the copy and its report
+				p := s.Engine.Partition("A", "S")
+				done = p != nil && p.Usage.Last.Load() == uint64(c.published)
+			}
 			c.disk = c.Kill(c.away)
 			c.disk.SetSpace(size)
 		}

@@ -36,8 +36,9 @@ func TestSmallSnapshotsDoNotWait(t *testing.T) {
 		publish("LARGE1", 50)
 		publish("LARGE2", 50)
 		time.Sleep(2 * time.Minute)
-		publish("LARGE2", 300) // the journals reuse their files
-		c.Start(1, c.Kill(1))  // the leader has no entries in memory
+		publish("LARGE2", 300)      // the journals reuse their files
+		c.Start(1, c.Kill(1))       // the leader has no entries in memory
+		time.Sleep(3 * time.Second) // it would hold a step-down until there is a leader, which may then be itself
 		leader, late := c.All()[1].Engine, map[uint64]bool{}
 		for _, name := range names {
 			for c.ClusterInfo(name).Leader != "S1" {
