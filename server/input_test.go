@@ -213,6 +213,9 @@ func TestTLSGarbage(t *testing.T) {
 			}
 		})
 	}
+	patient := withTLS(&server.Options{HTTPHost: "127.0.0.1", HTTPPort: -1}, ca.Issue("server")) // a real handshake may take longer
+	patient.TLS.Timeout = testkit.Patience
+	s = testkit.Start(t, patient)
 	c := testkit.Dial(t, s.Address())
 	c.Secure(ca.Client())
 	c.Login("")

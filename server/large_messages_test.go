@@ -46,7 +46,7 @@ func TestLinksCarryTheLargestMessage(t *testing.T) {
 				_, err := sender.Request("large", nil, time.Second)
 				return err == nil
 			})
-			if _, err := sender.Request("large", make([]byte, size), testkit.Patience); err != nil {
+			if _, err := sender.Request("large", make([]byte, size), 10*testkit.Patience); err != nil { // the race detector makes copies slow
 				t.Error(err)
 			}
 		})
