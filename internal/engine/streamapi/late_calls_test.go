@@ -79,6 +79,40 @@ func TestLateUpdateAtAReplacedLeader(t *testing.T) {
 	})
 }
 
+// TestReplacedLeaderDescribesNothing: it is cut off, and knows neither the latest message nor the new consumer.
+func TestReplacedLeaderDescribesNothing(t *testing.T) {
+	for call, want := range map[string]string{
+		"STREAM.INFO.S":     `"last_seq":2`, // only this call reaches the other servers
+		"CONSUMER.INFO.S.c": "10008",
+		"CONSUMER.NAMES.S":  "10008",
+	} {
+		t.Run(call, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f := streamtest.NewCluster(t)
+				f.Create(`{"name":"S","subjects":["s"],"num_replicas":3}`)
+				_, old := f.Expect("s", "message", `"seq":1`)
+				time.Sleep(5 * time.Second)
+				others := f.Subset(1+old%3, 1+(old+1)%3)
+				f.Mu.Lock()
+				f.Island = map[consensus.Node]int{old: 1}
+				f.Mu.Unlock()
+				for _, s := range others.All() {
+					s.Engine.Down(old)
+				}
+				time.Sleep(3 * time.Second)
+				others.Expect("s", "message", `"seq":2`)
+				others.Expect("$JS.API.CONSUMER.CREATE.S.c", `{"stream_name":"S","config":{"durable_name":"c"}}`, `"name":"c"`)
+				if !f.All()[old].Engine.Partition("A", "S").IsLeader() {
+					t.Fatal("the old leader knows that it has been replaced")
+				}
+				if got := <-f.All()[old].Ask("$JS.API."+call, ""); !strings.Contains(got, want) {
+					t.Errorf("it answers %s", got)
+				}
+			})
+		})
+	}
+}
+
 // TestLateDeleteAtANewLeader: n0 becomes the meta leader while its route from the client's server is stalled.
 func TestLateDeleteAtANewLeader(t *testing.T) {
 	t.Run("stream", func(t *testing.T) { lateAtANewLeader(t, "plain", "STREAM.DELETE.S", `"success":true`) })

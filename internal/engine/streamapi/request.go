@@ -10,6 +10,7 @@ import (
 
 	"dunlin/internal/core/sublist"
 	"dunlin/internal/engine/broker"
+	"dunlin/internal/engine/consensus"
 	"dunlin/internal/engine/local"
 	"dunlin/internal/engine/metagroup"
 	"dunlin/internal/engine/partition"
@@ -213,8 +214,30 @@ func (r *request) partition() *partition.Partition {
 	return p
 }
 
-// on continues the request in the loop of a partition that this server leads.
+// on continues the request in the loop of a partition that this server leads. A call that only reads commits nothing, so
+// it first finds out whether another server has taken over. askLeader needs no such proof: it names a revision.
 func (r *request) on(p *partition.Partition, run func(partition.Handle)) {
+	log := p.Log()
+	if log == nil || !idempotent[r.to.Call] || r.headerUint(hdrStreamID) != 0 || (*consensus.Lease)(log).Holds(log.Term()) {
+		r.enqueue(p, run)
+		return
+	}
+	r.afterRead(log, func() { r.enqueue(p, run) })
+}
+
+// afterRead calls then once this server has everything that was committed before. then must not wait.
+func (r *request) afterRead(log *consensus.Log, then func()) {
+	log.Read(func(ok bool) {
+		if ok {
+			then()
+		} else {
+			r.fail(jsapi.ErrClusterNotAvail)
+		}
+	})
+}
+
+// enqueue passes the request to the loop, or to the next leader.
+func (r *request) enqueue(p *partition.Partition, run func(partition.Handle)) {
 	r.loop = p
 	p.OnLeader(r.who, run, func(why *jsapi.Error, retry bool) {
 		if !retry || !waitsForLeader(r.to, len(r.msg.Reply), r.msg.Header) {
@@ -233,13 +256,9 @@ func (r *request) onLatest(p *partition.Partition, run func(partition.Handle)) {
 		r.on(p, run)
 		return
 	}
-	log.Read(func(ok bool) {
-		if ok {
-			r.loop = p
-			p.OnReplica(r.who, run, r.fail)
-		} else {
-			r.fail(jsapi.ErrClusterNotAvail)
-		}
+	r.afterRead(log, func() {
+		r.loop = p
+		p.OnReplica(r.who, run, r.fail)
 	})
 }
 
