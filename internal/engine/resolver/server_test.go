@@ -42,8 +42,9 @@ func TestFolder(t *testing.T) {
 
 	testkit.WantResponse(t, admin, "$SYS.REQ.CLAIMS.UPDATE", a.JWT(), `"message":"jwt updated"`)
 	testkit.Connect(t, s, a.User("x", nil).Option()) // at once, although it did not exist a moment ago
-	testkit.WantResponse(t, admin, "$SYS.REQ.ACCOUNT."+b.ID+".CLAIMS.UPDATE", b.JWT(), `"message":"jwt updated"`)
-	testkit.WantResponse(t, admin, "$SYS.REQ.ACCOUNT."+b.ID+".CLAIMS.LOOKUP", "", b.JWT()[:200])
+	pushed := b.JWT() // a second later, it would have another time of issue
+	testkit.WantResponse(t, admin, "$SYS.REQ.ACCOUNT."+b.ID+".CLAIMS.UPDATE", pushed, `"message":"jwt updated"`)
+	testkit.WantResponse(t, admin, "$SYS.REQ.ACCOUNT."+b.ID+".CLAIMS.LOOKUP", "", pushed)
 	testkit.WantResponse(t, admin, "$SYS.REQ.CLAIMS.LIST", "", a.ID)
 
 	testkit.WantResponse(t, admin, "$SYS.REQ.CLAIMS.UPDATE", "garbage", `"account":"n/a","code":500`)
