@@ -34,7 +34,7 @@ SEQUENTIAL := archtest|base/vault|core/balance|core/claims|core/consumer|core/me
 # Where most goroutines meet: the path of a message, and the logs of streams.
 CONCURRENT := ./server ./internal/engine/consensus ./internal/peer/conn ./internal/peer/client ./internal/peer/replication \
   ./internal/peer/gateway ./internal/peer/leafnode ./internal/engine/traces ./internal/ops/system \
-  ./internal/engine/journal ./internal/engine/broker ./internal/engine/local ./internal/engine/transfer \
+  ./internal/engine/journal ./internal/engine/catalog ./internal/engine/broker ./internal/engine/local ./internal/engine/transfer \
   ./internal/core/sublist ./internal/core/interest ./internal/base/rcu ./internal/base/task
 # The parts of test-long.
 LONG := test-full test-peers test-race test-net simulate differ spread vet-windows

@@ -49,7 +49,7 @@ type journalLog struct {
 	id      journal.ID
 	owner   Owner
 
-	proposed  uint64 // the index of the last command
+	proposed  atomic.Uint64 // the index of a replica's last command; the catalog proposes concurrently, and does not read it
 	committed atomic.Uint64
 }
 
@@ -81,7 +81,7 @@ func JoinJournal(j *journal.Journal, id journal.ID, applied uint64, owner Owner,
 func (l *journalLog) Propose(body []byte, kind journal.Kind) (journal.Position, error) {
 	at, err := l.group.Propose(kind, body)
 	if err == nil {
-		l.proposed = at.Index
+		l.proposed.Store(at.Index)
 	}
 	return at, err
 }

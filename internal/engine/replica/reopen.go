@@ -31,7 +31,7 @@ func SuspendLog(ctx context.Context, log Log) (err error) {
 	case *consensus.Log:
 		_, err = l.Suspend(ctx, journal.Position{Index: math.MaxUint64, Term: math.MaxUint64})
 	case *journalLog:
-		if l.committed.Load() < l.proposed { // after the next Join, other commands would get their indexes
+		if l.committed.Load() < l.proposed.Load() { // after the next Join, other commands would get their indexes
 			return errPending
 		}
 		l.Leave()
