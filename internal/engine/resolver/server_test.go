@@ -42,7 +42,7 @@ func TestFolder(t *testing.T) {
 
 	testkit.WantResponse(t, admin, "$SYS.REQ.CLAIMS.UPDATE", a.JWT(), `"message":"jwt updated"`)
 	testkit.Connect(t, s, a.User("x", nil).Option()) // at once, although it did not exist a moment ago
-	pushed := b.JWT() // a second later, it would have another time of issue
+	pushed := b.JWT()                                // a second later, it would have another time of issue
 	testkit.WantResponse(t, admin, "$SYS.REQ.ACCOUNT."+b.ID+".CLAIMS.UPDATE", pushed, `"message":"jwt updated"`)
 	testkit.WantResponse(t, admin, "$SYS.REQ.ACCOUNT."+b.ID+".CLAIMS.LOOKUP", "", pushed)
 	testkit.WantResponse(t, admin, "$SYS.REQ.CLAIMS.LIST", "", a.ID)
