@@ -47,10 +47,10 @@ func (l *leader) publishDeadLetter(c *Consumer, seq, deliveries uint64, reason s
 
 // confirmDeadLetter handles the publish acknowledgement of a dead letter.
 func (p *Partition) confirmDeadLetter(m *local.Msg) {
-	var ack jsapi.PubAck
+	ack := jsapi.PubAckResponse{PubAck: new(jsapi.PubAck)}
 	tokens := strings.Split(m.Subject, ".")
 	seq, err := strconv.ParseUint(tokens[len(tokens)-2], 10, 64)
-	if err != nil || json.Unmarshal(m.Payload, &ack) != nil || ack.Stream == "" {
+	if err != nil || json.Unmarshal(m.Payload, &ack) != nil || ack.Error != nil || ack.Stream == "" {
 		return // it will be published again
 	}
 	p.Do(func() {

@@ -69,6 +69,27 @@ func TestDeadLetters(t *testing.T) {
 	})
 }
 
+// TestRefusedDeadLetterIsPublishedAgain: the other stream is full at first. Its refusal names it, like a confirmation.
+func TestRefusedDeadLetterIsPublishedAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := streamtest.Start(t, disk.NewMem())
+		defer w.Stop()
+		w.API("STREAM.CREATE.DEAD", `{"name":"DEAD","subjects":["dead"],"max_msgs":1,"discard":"new"}`, nil)
+		w.API("STREAM.CREATE.S", `{"name":"S","subjects":["s"],"retention":"workqueue","metadata":{"dunlin.dead_letter":"dead"}}`, nil)
+		w.API("CONSUMER.CREATE.S.c", `{"stream_name":"S","config":{"durable_name":"c","ack_policy":"explicit"}}`, nil)
+		w.Call("dead", "earlier")
+		w.Call("s", "job")
+		w.Call(w.Pull(1)["job"], "+TERM")
+		time.Sleep(time.Second)
+		w.API("STREAM.PURGE.DEAD", "", nil)
+		time.Sleep(10 * time.Second)
+		var info jsapi.StreamInfoResponse
+		if w.API("STREAM.INFO.DEAD", "", &info); info.State.Msgs != 1 {
+			t.Errorf("there are %d dead letters, want 1", info.State.Msgs)
+		}
+	})
+}
+
 // storedHeader returns the header of a stored message.
 func storedHeader(w *streamtest.Server, stream string, seq int) string {
 	w.T.Helper()
