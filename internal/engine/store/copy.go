@@ -55,7 +55,7 @@ func (s *Store) Walk(from uint64, visit func(m *stream.Message, record []byte) b
 			begin, size := g.span(i)
 			record, err := s.view(g, begin, size)
 			if err != nil {
-				return from, s.damage(g, begin, err)
+				return from, err
 			}
 			m, _, err := parseRecord(record)
 			if err != nil {
