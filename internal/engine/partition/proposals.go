@@ -174,11 +174,12 @@ func (l *leader) refuseProposals(why *jsapi.Error) {
 	l.proposals, l.batches, l.reporting, l.ticking, l.delayed = nil, 0, 0, false, proposal{}
 	for _, pr := range pending {
 		switch {
+		case pr.batch != nil && l.p.Replicated(): // the next leader may commit it, and only this error says so
+			l.p.loop.releaseBatch(pr.batch, pr.number)
+			l.p.out.refuseAll(pr.batch, jsapi.ErrClusterNotAvail)
 		case pr.batch != nil:
 			l.p.loop.releaseBatch(pr.batch, pr.number)
-			if !l.p.Replicated() { // otherwise the next leader may commit it, and the publisher tries again
-				l.p.out.refuseAll(pr.batch, why)
-			}
+			l.p.out.refuseAll(pr.batch, why)
 		case pr.then != nil:
 			pr.then(stream.Result{Err: why})
 		}

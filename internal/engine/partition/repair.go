@@ -48,10 +48,9 @@ func (rp *repairer) checkStore(now int64) {
 	case p.leader == nil:
 		rp.handOverAt = 0
 		p.replica.Fence(damage)
-	case now >= rp.handOverAt:
+	case now >= rp.handOverAt && p.Group.hasSuccessor():
 		rp.handOverAt = now + int64(repairRetryMax)
-		log := p.Log()
-		p.env.Tasks.Go("hand over", func(context.Context) { log.HandOver() })
+		p.leader.handOver(p.Log().HandOver)
 	}
 }
 

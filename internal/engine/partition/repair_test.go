@@ -2,6 +2,7 @@ package partition_test
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"maps"
 	"path/filepath"
@@ -14,6 +15,7 @@ import (
 	"time"
 
 	"dunlin/internal/base/disk"
+	"dunlin/internal/core/stream"
 	"dunlin/internal/engine/catalog"
 	"dunlin/internal/engine/consensus"
 	"dunlin/internal/engine/jetstream"
@@ -555,6 +557,76 @@ func TestDamagedMessageIsNotSkipped(t *testing.T) {
 		}
 		if highest != 20 {
 			t.Errorf("%d of 20 messages were delivered", highest)
+		}
+	})
+}
+
+// TestNoFileDescriptorIsNoDamage: a segment cannot be opened for a moment.
+func TestNoFileDescriptorIsNoDamage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		log := &testkit.Log{}
+		f := streamtest.NewCluster(t, func(c *streamtest.Cluster) {
+			c.Options = func(o *jetstream.Options) { streamtest.LogTo(log)(o); o.SegmentBytes = 64 << 10 }
+		})
+		f.Create(`{"name":"S","subjects":["s"],"num_replicas":3}`)
+		var leader consensus.Node
+		for range 100 {
+			_, leader = f.Expect("s", strings.Repeat("x", 10_000), `"seq"`)
+		}
+		time.Sleep(2 * time.Minute) // until there are checkpoints
+		p := f.All()[leader].Engine.Partition("A", "S")
+		scan := func() error { _, _, err := p.Scan(0, func(*stream.Message) bool { return true }); return err }
+		if err := scan(); err != nil { // it leaves the indexes in memory, and only a few files open
+			t.Fatal(err)
+		}
+		failing := failFiles(f.All()[leader].FS, syscall.EMFILE, disk.OpOpen)
+		if err := scan(); !errors.Is(err, syscall.EMFILE) {
+			t.Fatalf("reading has returned %v", err)
+		}
+		failing.Store(false)
+		time.Sleep(time.Minute)
+		if log.Count("damaged here") > 0 {
+			t.Error("the stream was replaced by a copy")
+		}
+	})
+}
+
+// TestDamagedLeaderAnswersItsPublishers: their messages are in the log when it finds the damage, and stops leading.
+func TestDamagedLeaderAnswersItsPublishers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := streamtest.NewCluster(t)
+		f.Create(`{"name":"S","subjects":["s"],"num_replicas":3}`)
+		for range 20 {
+			f.Expect("s", strings.Repeat("x", 10_000), `"seq"`)
+		}
+		time.Sleep(2 * time.Minute) // until there are checkpoints
+		fs := f.Kill(2).Restart(1)
+		if damage(t, fs, ".seg") == 0 {
+			t.Fatal("there is no file to damage")
+		}
+		f.Start(2, fs)
+		time.Sleep(10 * time.Second)
+		makeLeader(f, 2)
+		f.Mu.Lock()
+		f.Delay, f.InOrder = 40*time.Millisecond, true
+		f.Mu.Unlock()
+		s := f.All()[2]
+		p := s.Engine.Partition("A", "S")
+		var answers []<-chan string
+		for i := 0; i <= 20 || p.Accepts(); i++ {
+			answers = append(answers, s.Ask("s", "message"))
+			if time.Sleep(5 * time.Millisecond); i == 20 {
+				if _, err := p.CheckSome(0, 1<<20); err == nil {
+					t.Fatal("the damage was not found")
+				}
+				synctest.Wait()
+			}
+		}
+		time.Sleep(5 * time.Second)
+		for i, answer := range answers {
+			if len(answer) == 0 {
+				t.Errorf("message %d of %d has no answer", i+1, len(answers))
+			}
 		}
 	})
 }
