@@ -80,6 +80,9 @@ func CheckStreamUpdate(c, old *StreamConfig, scope *StreamScope) *Error {
 	if err := applyRules(c, scope); err != nil {
 		return err
 	}
+	if c.Replicas > 1 && !scope.Clustered {
+		return ErrStreamReplicasNotSupported
+	}
 	if err := streamChange(c, old); err != nil {
 		return err
 	}
