@@ -93,7 +93,11 @@ var (
 // fit returns a destination for from that is usually valid.
 func (m *maker) fit(from string) any {
 	if m.chance(15) {
-		return anyOf(changed)(m)
+		to := anyOf(changed)(m)
+		if to == "t.{{partition(4)}}" && !strings.ContainsAny(from, "*>") {
+			return "t.1" // nats-server hashes the subject or an empty one, depending on the order of its map
+		}
+		return to
 	}
 	if strings.HasSuffix(from, ">") {
 		return one("t.>", "p.>", "b.>", from)(m)
