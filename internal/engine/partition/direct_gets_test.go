@@ -61,10 +61,11 @@ func TestDirectGetsWithoutLeader(t *testing.T) {
 			return n
 		}
 		for _, want := range []string{"value", "503 JetStream system temporarily unavailable"} {
+			old := leader()
 			f.Mu.Lock()
 			f.Drop = func(_ consensus.Node, frame []byte) bool { return frame[0] == consensus.FrameKind } // nobody is elected
 			f.Mu.Unlock()
-			f.Kill(leader())
+			f.Kill(old)
 			time.Sleep(500 * time.Millisecond)
 			asked, answers := time.Now(), make(chan []string, 3)
 			for _, w := range f.All() {
