@@ -40,10 +40,10 @@ func (c *Conn) pong() {
 // them: see putOff.
 func (c *Conn) postpones() bool { return c.own && !c.heardAll.Load() && c.knowsGroups() }
 
-// Fence adds a PING to f if the connection carries the account. A server that postpones its answer sends no messages
-// before it.
+// Fence adds a PING to f if the connection carries the account. That includes one on which the other server may still
+// postpone its answer: it can send messages before it has seen the first PING.
 func (c *Conn) Fence(f sublist.Fence, account string) sublist.Fence {
-	if r := c.reg.Load(); r == nil || !c.peer.tells(account, r.Slot) || c.postpones() {
+	if r := c.reg.Load(); r == nil || !c.peer.tells(account, r.Slot) {
 		return f
 	}
 	return append(f, c.Ping())
