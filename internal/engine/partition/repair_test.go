@@ -523,6 +523,22 @@ func TestReopeningWaitsForTheJournal(t *testing.T) {
 	})
 }
 
+// leadWithDamage stores 20 messages in S, damages one on server 2, and makes that server the leader.
+func leadWithDamage(t *testing.T, f *streamtest.Cluster) {
+	t.Helper()
+	for range 20 {
+		f.Expect("s", strings.Repeat("x", 10_000), `"seq"`)
+	}
+	time.Sleep(2 * time.Minute) // until there are checkpoints
+	fs := f.Kill(2).Restart(1)
+	if damage(t, fs, ".seg") == 0 {
+		t.Fatal("the stream has no segment files")
+	}
+	f.Start(2, fs)
+	time.Sleep(10 * time.Second)
+	makeLeader(f, 2)
+}
+
 // TestDamagedMessageIsNotSkipped: the leader finds a damaged message while it delivers. The consumer gets it from the next
 // leader, before those that follow it.
 func TestDamagedMessageIsNotSkipped(t *testing.T) {
@@ -530,17 +546,7 @@ func TestDamagedMessageIsNotSkipped(t *testing.T) {
 		f := streamtest.NewCluster(t)
 		f.Create(`{"name":"S","subjects":["s"],"num_replicas":3}`)
 		f.Expect("$JS.API.CONSUMER.DURABLE.CREATE.S.c", `{"stream_name":"S","config":{"durable_name":"c","ack_policy":"none"}}`, `"name":"c"`)
-		for range 20 {
-			f.Expect("s", strings.Repeat("x", 10_000), `"seq"`)
-		}
-		time.Sleep(2 * time.Minute) // until there are checkpoints
-		fs := f.Kill(2).Restart(1)
-		if damage(t, fs, ".seg") == 0 {
-			t.Fatal("there is no file to damage")
-		}
-		f.Start(2, fs)
-		time.Sleep(10 * time.Second)
-		makeLeader(f, 2)
+		leadWithDamage(t, f)
 		var highest uint64
 		for range 2 {
 			for _, s := range f.All() {
@@ -596,17 +602,7 @@ func TestDamagedLeaderAnswersItsPublishers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := streamtest.NewCluster(t)
 		f.Create(`{"name":"S","subjects":["s"],"num_replicas":3}`)
-		for range 20 {
-			f.Expect("s", strings.Repeat("x", 10_000), `"seq"`)
-		}
-		time.Sleep(2 * time.Minute) // until there are checkpoints
-		fs := f.Kill(2).Restart(1)
-		if damage(t, fs, ".seg") == 0 {
-			t.Fatal("there is no file to damage")
-		}
-		f.Start(2, fs)
-		time.Sleep(10 * time.Second)
-		makeLeader(f, 2)
+		leadWithDamage(t, f)
 		f.Mu.Lock()
 		f.Delay, f.InOrder = 40*time.Millisecond, true
 		f.Mu.Unlock()

@@ -19,6 +19,19 @@ import (
 	"dunlin/server"
 )
 
+// isolate cuts off a sleeping leader without telling it, and returns the other servers once they have replaced it.
+func isolate(f *streamtest.Cluster, old consensus.Node) *streamtest.Cluster {
+	others := f.Subset(1+old%3, 1+(old+1)%3)
+	f.Mu.Lock()
+	f.Island = map[consensus.Node]int{old: 1}
+	f.Mu.Unlock()
+	for _, s := range others.All() {
+		s.Engine.Down(old)
+	}
+	time.Sleep(3 * time.Second)
+	return others
+}
+
 // TestLateDeleteAtAReplacedLeader: the others have executed a call and its repetition, and have created the stream again.
 func TestLateDeleteAtAReplacedLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -28,14 +41,7 @@ func TestLateDeleteAtAReplacedLeader(t *testing.T) {
 		var old consensus.Node
 		for old = range f.MetaLeader().All() {
 		}
-		others := f.Subset(1+old%3, 1+(old+1)%3)
-		f.Mu.Lock()
-		f.Island = map[consensus.Node]int{old: 1}
-		f.Mu.Unlock()
-		for _, s := range others.All() {
-			s.Engine.Down(old)
-		}
-		time.Sleep(3 * time.Second)
+		others := isolate(f, old)
 		others.Until("$JS.API.STREAM.DELETE.S", "", `"success":true`)
 		others.Create(`{"name":"S","subjects":["s"],"num_replicas":2}`)
 		others.Expect("s", "message", `"seq":1`)
@@ -92,14 +98,7 @@ func TestReplacedLeaderDescribesNothing(t *testing.T) {
 				f.Create(`{"name":"S","subjects":["s"],"num_replicas":3}`)
 				_, old := f.Expect("s", "message", `"seq":1`)
 				time.Sleep(5 * time.Second)
-				others := f.Subset(1+old%3, 1+(old+1)%3)
-				f.Mu.Lock()
-				f.Island = map[consensus.Node]int{old: 1}
-				f.Mu.Unlock()
-				for _, s := range others.All() {
-					s.Engine.Down(old)
-				}
-				time.Sleep(3 * time.Second)
+				others := isolate(f, old)
 				others.Expect("s", "message", `"seq":2`)
 				others.Expect("$JS.API.CONSUMER.CREATE.S.c", `{"stream_name":"S","config":{"durable_name":"c"}}`, `"name":"c"`)
 				if !f.All()[old].Engine.Partition("A", "S").IsLeader() {
