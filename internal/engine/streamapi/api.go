@@ -29,6 +29,8 @@ type API struct {
 
 	mu       sync.RWMutex
 	services map[string]*Service
+
+	fencedSince atomic.Int64 // when the meta term began for which all links are fenced
 }
 
 // New returns an API without accounts.

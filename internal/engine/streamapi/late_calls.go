@@ -16,6 +16,20 @@ import (
 // A second deletion would then hit a new stream or server with the same name, and a second update would undo later ones.
 // That server may not know yet that it has been replaced, or it may have been elected since.
 
+// harmsIfLate reports whether a second execution of a call would undo what has been done since. Creating a stream takes
+// nothing away.
+func harmsIfLate(call jsapi.Call) bool { return proposingCalls[call] && call != jsapi.StreamCreate }
+
+// precedesMetaTerm reports whether b's current messages may have been sent before this server became the meta leader.
+// Until the links are fenced, that holds for everything that they bring.
+func (s *Service) precedesMetaTerm(b *sublist.Batch) bool {
+	if g := s.group(); g == nil || !g.IsLeader() || s.api.fencedSince.Load() != g.LedSince() {
+		return b.Link != nil
+	}
+	fence := s.metaFence.Load()
+	return fence != nil && fence.Holds(b)
+}
+
 // acceptChange accepts a call that deletes, updates or moves something, unless it is late.
 func (s *Service) acceptChange(to *jsapi.Address, m *wire.Msg, b *sublist.Batch) bool {
 	g := s.group()
@@ -31,8 +45,7 @@ func (s *Service) acceptChange(to *jsapi.Address, m *wire.Msg, b *sublist.Batch)
 		changed = func() bool { return true }
 	}
 	if to.Call != jsapi.StreamUpdate {
-		fence := s.metaFence.Load()
-		early = fence != nil && fence.Holds(b)
+		early = s.precedesMetaTerm(b)
 	} else if p := s.Partition([]byte(to.Stream)); p != nil && p.Log() != nil {
 		logged := p.LoggedRevision()
 		log, early, changed = p.Log(), p.PrecedesTerm(b), func() bool {
@@ -82,5 +95,6 @@ func (a *API) fenceMetaTerms(ctx context.Context) {
 				s.metaFence.Store(new(s.Account.Fence()))
 			}
 		}
+		a.fencedSince.Store(since)
 	}
 }

@@ -147,9 +147,8 @@ func (s *Service) dispatch(to *jsapi.Address, m *wire.Msg, b *sublist.Batch) boo
 		if p := s.Partition([]byte(to.Stream)); p != nil && p.PrecedesTerm(b) {
 			return s.accept(to, m, b, func(r *request) { r.fail(jsapi.ErrClusterNotAvail) })
 		}
-	case jsapi.StreamCreate: // a late copy takes nothing away
 	default:
-		if proposingCalls[to.Call] {
+		if harmsIfLate(to.Call) {
 			return s.acceptChange(to, m, b)
 		}
 	}

@@ -126,6 +126,9 @@ func (s *Service) holdLeaderless(to *jsapi.Address, m *wire.Msg, b *sublist.Batc
 	if systemCalls[to.Call] && !s.Account.IsSystem || s.leaderless(to, m.Subject) == nil {
 		return false
 	}
+	if harmsIfLate(to.Call) && b.Link != nil && wire.Field(m.Body[:m.Header], hdrResent) == nil { // see precedesMetaTerm
+		return s.accept(to, m, b, func(r *request) { r.fail(jsapi.ErrClusterNotAvail) })
+	}
 	return s.accept(to, m, b, (*request).awaitLeader)
 }
 
