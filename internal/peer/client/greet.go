@@ -41,7 +41,7 @@ func (c *Client) greet() (first []byte, ok bool) {
 				return nil, false
 			}
 		}
-		c.startAuthTimer(firstPing)
+		c.startAuthTimer()
 		return first, true
 	}
 	first, how := c.beforeTLS(cfg)
@@ -57,7 +57,7 @@ func (c *Client) greet() (first []byte, ok bool) {
 	if how == infoAfter {
 		c.sendInfo(false)
 	}
-	c.startAuthTimer(firstPing)
+	c.startAuthTimer()
 	return nil, true
 }
 
@@ -97,7 +97,7 @@ func (c *Client) beforeTLS(cfg *Config) (first []byte, how opening) {
 		}
 	}
 	if cfg.AllowNonTLS {
-		c.startAuthTimer(max(firstPing, cfg.TLSTimeout)) // a PING in clear would break a handshake
+		c.startAuthTimer()
 		if len(first) == 0 {
 			if first, ok = c.firstBytes(0); !ok {
 				return nil, refused

@@ -15,14 +15,14 @@ const (
 )
 
 // startAuthTimer closes a client that does not log in in time. A client that does not have to log in gets its first
-// PING after ping, and is marked, because a reload may still require a login (Reauthorize); each of the two notices the
-// other's change.
-func (c *Client) startAuthTimer(ping time.Duration) {
+// PING after a whole interval, unless it sends CONNECT: an earlier one would break the handshake of a slow client. It is
+// marked, because a reload may still require a login (Reauthorize); each of the two notices the other's change.
+func (c *Client) startAuthTimer() {
 	cfg := c.host.Config()
 	if !cfg.Auth.Required() {
 		c.unasked.Store(true)
 		if cfg = c.host.Config(); !cfg.Auth.Required() { // otherwise there was a reload in between
-			c.conn.WatchAlive(ping)
+			c.conn.WatchAlive(cfg.PingInterval)
 			return
 		}
 	}

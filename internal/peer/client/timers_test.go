@@ -93,6 +93,21 @@ func TestFirstPing(t *testing.T) {
 	})
 }
 
+// TestSlowHandshake: a client that is slow to send CONNECT reads PONG first. nats.go takes anything else for a failure,
+// and connects again without closing the socket. A client that never sends anything is still found to be stale.
+func TestSlowHandshake(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		pings := func(c *client.Config) { c.PingInterval, c.MaxPingsOut = 10*time.Second, 1 }
+		slow, silent := serve(t, nil, pings), serve(t, nil, pings)
+		slow.ReadInfo()
+		silent.ReadInfo()
+		time.Sleep(9 * time.Second)
+		slow.Send(connectLine + "PING\r\n")
+		slow.Want("PONG")
+		silent.Want("PING", "-ERR 'Stale Connection'")
+	})
+}
+
 // TestIdleIsWhoOnlyPings: all client libraries send PINGs. If these counted as activity, there would be no idle
 // connections.
 func TestIdleIsWhoOnlyPings(t *testing.T) {
