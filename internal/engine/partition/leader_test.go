@@ -6,11 +6,13 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"dunlin/internal/base/disk"
 	"dunlin/internal/core/account"
 	"dunlin/internal/core/stream"
+	"dunlin/internal/engine/consensus"
 	"dunlin/internal/engine/partition"
 	"dunlin/internal/proto/jsapi"
 	"dunlin/internal/testkit/streamtest"
@@ -184,4 +186,24 @@ func TestCloseStreamThatFails(t *testing.T) {
 			t.Errorf("putting it away: %v", err)
 		}
 	}
+}
+
+// TestNoAckStreamRefusesNothing: it records requests, whose clients would take its error for the answer of the service.
+func TestNoAckStreamRefusesNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := streamtest.NewCluster(t)
+		f.Create(`{"name":"S","subjects":["s"],"num_replicas":3,"no_ack":true}`)
+		_, leader := f.Expect("$JS.API.STREAM.INFO.S", "", `"no_ack":true`)
+		f.Mu.Lock()
+		f.Island = map[consensus.Node]int{leader: 1}
+		f.Mu.Unlock()
+		answer := f.All()[leader].Ask("s", "request")
+		time.Sleep(10 * time.Second)
+		if f.All()[leader].Engine.Partition("A", "S").IsLeader() {
+			t.Fatal("the server still leads")
+		}
+		if len(answer) > 0 {
+			t.Errorf("the stream has answered %s", <-answer)
+		}
+	})
 }

@@ -61,7 +61,9 @@ func (out *outbox) refuseAll(b *batch, why *jsapi.Error) {
 // refuse tells a publisher that a message was not stored.
 func (out *outbox) refuse(reply []byte, err *jsapi.Error) {
 	out.refused.Add(1)
-	out.send(reply, nil, nil, jsapi.Encode(&jsapi.PubAckResponse{Error: err, PubAck: &jsapi.PubAck{Stream: out.p.Name}}))
+	if !out.p.Assignment().Config.NoAck { // otherwise the reply subject waits for another subscriber's answer
+		out.send(reply, nil, nil, jsapi.Encode(&jsapi.PubAckResponse{Error: err, PubAck: &jsapi.PubAck{Stream: out.p.Name}}))
+	}
 }
 
 func (out *outbox) setPrefix() {
