@@ -179,7 +179,18 @@ func (j *jobs) finish(most time.Duration) {
 	j.t.Helper()
 	j.published.Store(true)
 	within(j.t, most, "the publishers have ended", func() bool { return j.active.Load() == 0 })
-	within(j.t, most, "every job is done", j.done)
+	worked := func() int {
+		j.mu.Lock()
+		defer j.mu.Unlock()
+		return len(j.worked)
+	}
+	for done := false; !done; { // workers are slower than publishers, so the backlog grows with the length of a test
+		before := worked()
+		within(j.t, most, fmt.Sprintf("more than %d jobs are done, or all of them", before), func() bool {
+			done = j.done()
+			return done || worked() > before
+		})
+	}
 }
 
 func (j *jobs) done() bool {
