@@ -10,7 +10,7 @@ import (
 // stays in flight until the letter is stored: after a crash before that, it is delivered and published again.
 const (
 	deadLetterRetry = 5 * time.Second
-	deadLetterTries = 3 // after that many attempts, assume that no stream stores the dead letter
+	deadLetterTries = 3 // after that many attempts without any answer, assume that no stream stores the dead letter
 )
 
 // publishDeadLetter publishes a message after its last delivery. It returns false if there is nothing more to publish.
@@ -25,10 +25,15 @@ func (d *Dispatch) publishDeadLetter(now int64, e *entry, reason string, out Out
 	return true
 }
 
-// ConfirmDeadLetter reports that the dead letter of a message is stored.
-func (d *Dispatch) ConfirmDeadLetter(seq uint64) {
-	if e := d.flight.find(seq); e != nil && e.stage == burying {
+// AnswerDeadLetter reports that there is a stream for the dead letter of a message, and whether that has stored it. If
+// not, the attempt does not count.
+func (d *Dispatch) AnswerDeadLetter(seq uint64, stored bool) {
+	switch e := d.flight.find(seq); {
+	case e == nil || e.stage != burying:
+	case stored:
 		d.end(e)
+	default:
+		e.letters = 0
 	}
 }
 

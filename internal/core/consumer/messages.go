@@ -55,7 +55,7 @@ const (
 	Refused                     // a negative acknowledgement
 	Terminated                  // by a client, with Text as its reason
 	Exhausted                   // delivered as often as allowed, but not acknowledged
-	DeadLetter                  // to be published, with Text as the reason: see Dispatch.ConfirmDeadLetter
+	DeadLetter                  // to be published, with Text as the reason: see Dispatch.AnswerDeadLetter
 	Pinned                      // Text is the id of the client's pin
 	Unpinned                    // Text is the reason
 	Inactive                    // the consumer was unused for too long: delete it

@@ -1,15 +1,12 @@
 package partition
 
 import (
-	"encoding/json"
 	"fmt"
 	"strconv"
-	"strings"
 	"time"
 
 	"dunlin/internal/engine/local"
 	"dunlin/internal/proto/jsapi"
-	"dunlin/internal/proto/wire"
 )
 
 // publishDeadLetter republishes a message that no client has processed. The stream that stores it sends a confirmation.
@@ -25,41 +22,34 @@ func (l *leader) publishDeadLetter(c *Consumer, seq, deliveries uint64, reason s
 	}
 	if l.deadLetterSub == nil {
 		l.deadLetterInbox = jsapi.DeadLetterInbox + NewID() + "."
-		l.deadLetterSub = p.Tenant.Client.Subscribe(l.deadLetterInbox+"*.*", "", func(m *local.Msg) { p.confirmDeadLetter(m) })
+		l.deadLetterSub = p.Tenant.Client.Subscribe(l.deadLetterInbox+"*.*", "", func(m *local.Msg) {
+			if consumer, seq, refusal, ok := jsapi.ParseDeadLetterAck(m.Subject, m.Payload); ok {
+				p.answerDeadLetter(consumer, seq, refusal == nil, refusal)
+			}
+		})
 	}
-	header := []byte("NATS/1.0\r\n")
-	field := func(name, value string) { header = fmt.Appendf(header, "%s: %s\r\n", name, value) }
-	for name, value := range wire.Fields(m.Header) {
-		if !strings.HasPrefix(name, "Nats-") && !strings.HasPrefix(name, "Dunlin-Dead-") { // these headers would affect the receiving stream
-			field(name, value)
-		}
+	letter := jsapi.DeadLetter{Reason: reason, Subject: string(m.Subject), Stream: config.Name, Consumer: c.Name, Seq: seq, Time: m.Time, Deliveries: deliveries}
+	to := c.Saved.Config.DeadLetter(config)
+	p.Tenant.Client.Publish(to, l.deadLetterInbox+strconv.FormatUint(seq, 10)+"."+c.Name, letter.Header(m.Header), m.Body)
+	if reason != jsapi.DeadExpired && p.env.Confirms(p.Tenant.Account, to) { // that stream may have no leader
+		p.answerDeadLetter(c.Name, seq, false, nil)
 	}
-	id := strconv.FormatUint(seq, 10)
-	field(jsapi.HdrMsgID, "dead."+config.Name+"."+c.Name+"."+id) // so that a retry is deduplicated
-	field(jsapi.HdrDeadReason, reason)
-	field(jsapi.HdrDeadSubject, string(m.Subject))
-	field(jsapi.HdrDeadStream, config.Name)
-	field(jsapi.HdrDeadConsumer, c.Name)
-	field(jsapi.HdrDeadSequence, id)
-	field(jsapi.HdrDeadDeliveries, strconv.FormatUint(deliveries, 10))
-	p.Tenant.Client.Publish(c.Saved.Config.DeadLetter(config), l.deadLetterInbox+id+"."+c.Name, append(header, "\r\n"...), m.Body)
 }
 
-// confirmDeadLetter handles the publish acknowledgement of a dead letter.
-func (p *Partition) confirmDeadLetter(m *local.Msg) {
-	ack := jsapi.PubAckResponse{PubAck: new(jsapi.PubAck)}
-	tokens := strings.Split(m.Subject, ".")
-	seq, err := strconv.ParseUint(tokens[len(tokens)-2], 10, 64)
-	if err != nil || json.Unmarshal(m.Payload, &ack) != nil || ack.Error != nil || ack.Stream == "" {
-		return // it will be published again
-	}
+// answerDeadLetter tells a consumer whether a dead letter is stored. It logs a refusal at most once a minute.
+func (p *Partition) answerDeadLetter(consumer string, seq uint64, stored bool, refusal *jsapi.Error) {
 	p.Do(func() {
-		if p.leader == nil {
+		l := p.leader
+		if l == nil {
 			return
 		}
-		if c := p.leader.consumer(tokens[len(tokens)-1]); c != nil && c.dispatch != nil {
-			c.dispatch.ConfirmDeadLetter(seq)
-			p.leader.markChanged(c)
+		if now := p.now(); refusal != nil && now >= l.deadLetterQuiet {
+			l.deadLetterQuiet = now + int64(time.Minute)
+			p.env.Log.Warn(fmt.Sprintf("Dead letters of stream %q in account %q are refused: %v. Their messages stay until they expire; make room in the stream for dead letters, or raise its limits", p.Name, p.Tenant.Account.Name, refusal))
+		}
+		if c := l.consumer(consumer); c != nil && c.dispatch != nil {
+			c.dispatch.AnswerDeadLetter(seq, stored)
+			l.markChanged(c)
 			c.wake()
 		}
 	})

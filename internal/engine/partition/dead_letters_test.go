@@ -1,6 +1,7 @@
 package partition_test
 
 import (
+	"encoding/binary"
 	"fmt"
 	"strings"
 	"testing"
@@ -8,6 +9,7 @@ import (
 	"time"
 
 	"dunlin/internal/base/disk"
+	"dunlin/internal/engine/consensus"
 	"dunlin/internal/proto/jsapi"
 	"dunlin/internal/testkit/streamtest"
 )
@@ -80,12 +82,58 @@ func TestRefusedDeadLetterIsPublishedAgain(t *testing.T) {
 		w.Call("dead", "earlier")
 		w.Call("s", "job")
 		w.Call(w.Pull(1)["job"], "+TERM")
-		time.Sleep(time.Second)
+		time.Sleep(time.Minute)
 		w.API("STREAM.PURGE.DEAD", "", nil)
 		time.Sleep(10 * time.Second)
 		var info jsapi.StreamInfoResponse
 		if w.API("STREAM.INFO.DEAD", "", &info); info.State.Msgs != 1 {
 			t.Errorf("there are %d dead letters, want 1", info.State.Msgs)
+		}
+	})
+}
+
+// TestDeadLetterWaitsForItsStream: that stream has lost its majority, so nothing answers.
+func TestDeadLetterWaitsForItsStream(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := streamtest.NewCluster(t)
+		f.Create(`{"name":"DEAD","subjects":["dead"],"num_replicas":3}`)
+		f.Create(`{"name":"S","subjects":["s"],"num_replicas":3,"retention":"workqueue","metadata":{"dunlin.dead_letter":"dead"}}`)
+		f.Expect("$JS.API.CONSUMER.CREATE.S.c", `{"stream_name":"S","config":{"durable_name":"c","ack_policy":"explicit"}}`, `"name":"c"`)
+		_, leader := f.Expect("s", "job", `"seq":1`)
+		w := f.All()[leader]
+		dead := w.Engine.Partition("A", "DEAD")
+		f.Mu.Lock()
+		f.Drop = func(_ consensus.Node, frame []byte) bool {
+			return frame[0] == consensus.FrameKind && binary.LittleEndian.Uint64(frame[1:]) == uint64(dead.ID)
+		}
+		f.Mu.Unlock()
+		for _, s := range f.All() {
+			s.Ask("dead", "wakes the leader, which then resigns")
+		}
+		time.Sleep(20 * time.Second)
+		w.Call(w.Pull(1)["job"], "+TERM")
+		time.Sleep(time.Minute)
+		f.Expect("$JS.API.STREAM.INFO.S", "", `"messages":1`)
+	})
+}
+
+// TestDeadLettersOfAStreamThatWasCreatedAgain: both messages have the same sequence, and neither is a duplicate.
+func TestDeadLettersOfAStreamThatWasCreatedAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := streamtest.Start(t, disk.NewMem())
+		defer w.Stop()
+		w.API("STREAM.CREATE.DEAD", `{"name":"DEAD","subjects":["dead"]}`, nil)
+		for range 2 {
+			w.API("STREAM.CREATE.S", `{"name":"S","subjects":["s"],"retention":"workqueue","metadata":{"dunlin.dead_letter":"dead"}}`, nil)
+			w.API("CONSUMER.CREATE.S.c", `{"stream_name":"S","config":{"durable_name":"c","ack_policy":"explicit"}}`, nil)
+			w.Call("s", "job")
+			w.Call(w.Pull(1)["job"], "+TERM")
+			time.Sleep(time.Second)
+			w.API("STREAM.DELETE.S", "", nil)
+		}
+		var info jsapi.StreamInfoResponse
+		if w.API("STREAM.INFO.DEAD", "", &info); info.State.Msgs != 2 {
+			t.Errorf("there are %d dead letters, want 2", info.State.Msgs)
 		}
 	})
 }

@@ -15,6 +15,7 @@ import (
 
 	"dunlin/internal/base/clock"
 	"dunlin/internal/base/task"
+	"dunlin/internal/core/account"
 	"dunlin/internal/core/meta"
 	"dunlin/internal/engine/catalog"
 	"dunlin/internal/engine/catchup"
@@ -65,6 +66,8 @@ type Env struct {
 	Net       *peerrpc.Network          // nil outside a cluster
 	Neighbour atomic.Pointer[Neighbour] // nil unless a nats-server of the cluster has streams of its own
 	TakenOver atomic.Int64              // how many partitions this server has taken over from other leaders
+	// Confirms reports whether a stream on any server acknowledges what is published to a subject. The API sets it.
+	Confirms func(acc *account.Account, subject string) bool
 
 	metadata    Metadata // nil outside a cluster
 	scheduler   *clock.Scheduler[*Partition]

@@ -55,6 +55,7 @@ type leader struct {
 	deadLetterInbox     string              // the prefix of deadLetterSub's subjects
 	deadLetterConsumers []*Consumer         // updated once a second
 	deadLetterUntil     int64
+	deadLetterQuiet     int64  // until when refusals are not logged
 	deadLetterIndex     uint64 // the applied index at which the clock was last read
 
 	orphans        orphans

@@ -3,6 +3,7 @@ package streamapi
 import (
 	"slices"
 
+	"dunlin/internal/core/account"
 	"dunlin/internal/core/meta"
 	"dunlin/internal/proto/jsapi"
 )
@@ -16,6 +17,16 @@ type accountStreams struct {
 
 func (s *Service) accountStreams() accountStreams {
 	return accountStreams{s.api.Directory(), s.Account.Name}
+}
+
+// confirms implements partition.Env.Confirms.
+func (a *API) confirms(acc *account.Account, subj string) bool {
+	if t := acc.Mappings(); t != nil {
+		if _, mapped := t.Map(nil, []byte(subj), 0, ""); mapped {
+			return false
+		}
+	}
+	return slices.ContainsFunc(accountStreams{a.Directory(), acc.Name}.Overlapping([]string{subj}), func(c *jsapi.StreamConfig) bool { return !c.NoAck })
 }
 
 // isHidden reports whether a stream is set aside, and its name belongs to another one.

@@ -36,7 +36,9 @@ type API struct {
 // New returns an API without accounts.
 func New(o Options) *API {
 	o.Requests = cmp.Or(o.Requests, 10_000)
-	return &API{Options: o, services: map[string]*Service{}}
+	a := &API{Options: o, services: map[string]*Service{}}
+	o.Env.Confirms = a.confirms
+	return a
 }
 
 // Join makes the API answer as part of a cluster. It is called before the first account is added.
