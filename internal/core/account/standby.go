@@ -7,6 +7,10 @@ type Standby interface {
 	// Hold takes a message for a stream that has no leader, but will soon have one. watched means that the message has
 	// subscribers, which then get it later. Hold does not block, and keeps no reference to m.
 	Hold(m *wire.Msg, watched bool) bool
+	// Stamp returns a new header for a call that only the present leader may execute, and nil for any other message. It is
+	// called on the first server of the cluster that has the message; own means that its sender is connected to that
+	// server. The rules of Hold apply.
+	Stamp(m *wire.Msg, own bool) (header []byte)
 	// Missed receives a request of another cluster that no subscriber wants. The rules of Hold apply.
 	Missed(m *wire.Msg)
 	// Lost receives the requests that were sent to another server and not answered before the connection ended, or

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"dunlin/internal/core/account"
 	"dunlin/internal/core/forward"
 	"dunlin/internal/core/sublist"
 	"dunlin/internal/proto/jsapi"
@@ -15,12 +16,14 @@ import (
 func mayWait(m *wire.Msg) bool { return len(m.Subject) > 0 && m.Subject[0] == '$' }
 
 // hold offers a message that may reach no leader to the account's standby, and reports whether that has taken it. The
-// standby publishes it again with the server's rights, so it only gets messages that may reach control subjects.
+// standby publishes it again with the server's rights, so it only gets messages that may reach control subjects. A call
+// that it does not take may get its stamp.
 func (p *Publisher) hold(m *wire.Msg, hit *sublist.Hit) bool {
 	standby := p.account.Standby()
 	if standby == nil || !p.MayControl || p.to != nil || p.trace != nil || !bytes.HasPrefix(m.Subject, streamsPrefix) {
 		return false
 	}
+	p.stamp(m, standby)
 	watched := !hit.Empty()
 	if watched && !p.onlyWatched(hit) {
 		return false
@@ -31,6 +34,23 @@ func (p *Publisher) hold(m *wire.Msg, hit *sublist.Hit) bool {
 }
 
 var streamsPrefix = []byte("$JS.")
+
+// stamp lets the standby change the header of a message of which no other server of the cluster has a copy yet.
+func (p *Publisher) stamp(m *wire.Msg, standby account.Standby) {
+	if !jsapi.MayManage(m.Subject) {
+		return
+	}
+	_, server := p.Origin.(sublist.PeerSink)
+	if server && p.Kind != forward.Leaf {
+		return
+	}
+	p.Settle()
+	p.one[0] = *m
+	if header := standby.Stamp(&p.one[0], !server); header != nil {
+		m.Compose(nil, m.Subject, m.Reply, header, m.Body[m.Header:])
+		m.Copied = true
+	}
+}
 
 // onlyWatched reports whether the subscribers of hit may all be bystanders, such as one on ">". Only the first server
 // decides that: another one may have received its copy for a bystander, while the leader has its own.

@@ -30,7 +30,8 @@ type API struct {
 	mu       sync.RWMutex
 	services map[string]*Service
 
-	fencedSince atomic.Int64 // when the meta term began for which all links are fenced
+	fencedSince atomic.Int64  // when the meta term began for which all links are fenced
+	ledTerm     atomic.Uint64 // the last term in which this server was the meta leader
 }
 
 // New returns an API without accounts.

@@ -71,6 +71,9 @@ func (r clusterRequest) successor(log *consensus.Log, servers map[consensus.Node
 			continue
 		}
 		known = true
+		if other.Learner && prefer.Preferred != "" {
+			return nil, noPeers("preferred server %q has no vote, so it cannot lead; choose another one", prefer.Preferred)
+		}
 		if !other.Learner && !other.Unfit && peerrpc.IsCurrent(other) && n.IsUp(node) && r.g.Placer.Matches(node, prefer) {
 			next = other.Replica
 		}

@@ -4,10 +4,12 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"strconv"
 
 	"dunlin/internal/base/task"
 	"dunlin/internal/core/sublist"
 	"dunlin/internal/engine/consensus"
+	"dunlin/internal/engine/partition"
 	"dunlin/internal/proto/jsapi"
 	"dunlin/internal/proto/wire"
 )
@@ -15,10 +17,87 @@ import (
 // A call reaches every server that may lead. If a link stalls, one of them gets it long after another has executed it.
 // A second deletion would then hit a new stream or server with the same name, and a second update would undo later ones.
 // That server may not know yet that it has been replaced, or it may have been elected since.
+//
+// So the first server that has a call for the meta leader stamps it with the term, and so does a server that sends a call
+// to a stream's leader again. Only the leader of that term executes it. Other calls are late if they precede the fence
+// that a new leader has set on its links.
+
+// hdrTerm is the stamp. 0 means that there is no leader: the call's first server holds it, and sends it again.
+const hdrTerm = "Dunlin-Term"
+
+func withStamp(header []byte, term uint64) []byte {
+	return wire.SetField(nil, header, hdrTerm, strconv.AppendUint(nil, term, 10))
+}
+
+func stampOf(m *wire.Msg) (term uint64, ok bool) {
+	term, err := strconv.ParseUint(string(wire.Field(m.Body[:m.Header], hdrTerm)), 10, 64)
+	return term, err == nil
+}
+
+// Stamp implements account.Standby.
+func (sb *standby) Stamp(m *wire.Msg, own bool) []byte {
+	s := sb.svc
+	to, ok := jsapi.ParseAddress(string(m.Subject))
+	g := s.group()
+	if !ok || g == nil || !s.getsStamp(&to) {
+		return nil
+	}
+	term := g.Log().Term()
+	if own && len(m.Reply) > 0 && s.leaderless(&to, m.Subject) != nil {
+		term = 0
+	}
+	return withStamp(m.Body[:m.Header], term)
+}
+
+// getsStamp reports whether a call is for this cluster's meta leader, and must not be executed late.
+func (s *Service) getsStamp(to *jsapi.Address) bool {
+	return harmsIfLate(to.Call) && !isStreamCall(to) && (to.Domain == "" || to.Domain == s.Env.Domain) &&
+		systemCalls[to.Call] == s.Account.IsSystem && s.answersAll()
+}
+
+// dispatchStamped handles a call for the meta leader of a term.
+func (s *Service) dispatchStamped(to *jsapi.Address, m *wire.Msg, b *sublist.Batch, term uint64) bool {
+	g := s.group()
+	_, server := b.Origin.(sublist.PeerSink)
+	switch now, leads := g.Log().Term(), s.answers(to); {
+	case term == 0:
+		return !server && s.accept(to, m, b, (*request).awaitLeader)
+	case term == now && leads:
+		return s.acceptChange(to, m, b)
+	case term == now && s.elected(to):
+		return s.accept(to, m, b, func(r *request) { r.awaitOwnTerm(term) })
+	case term < now && leads, term == s.api.ledTerm.Load(), !server && s.leaderless(to, m.Subject) != nil:
+		return s.accept(to, m, b, (*request).refuseLate)
+	}
+	return false
+}
+
+// awaitOwnTerm executes a call once this server, which has been elected for a term, leads.
+func (r *request) awaitOwnTerm(term uint64) {
+	r.await(func(*task.Waiter) func() {
+		switch {
+		case r.svc.group().Log().Term() != term:
+			return r.refuseLate
+		case r.svc.answers(r.to):
+			return r.start
+		}
+		return nil
+	}, r.refuseLate)
+}
+
+func (r *request) refuseLate() { r.fail(jsapi.ErrClusterNotAvail) }
 
 // harmsIfLate reports whether a second execution of a call would undo what has been done since. Creating a stream takes
 // nothing away.
 func harmsIfLate(call jsapi.Call) bool { return proposingCalls[call] && call != jsapi.StreamCreate }
+
+// precedesTerm reports whether a call may have been sent to an earlier leader of a stream, too.
+func precedesTerm(p *partition.Partition, m *wire.Msg, b *sublist.Batch) bool {
+	if term, ok := stampOf(m); ok && p.Log() != nil {
+		return term != p.Log().Term()
+	}
+	return p.PrecedesTerm(b)
+}
 
 // precedesMetaTerm reports whether b's current messages may have been sent before this server became the meta leader.
 // Until the links are fenced, that holds for everything that they bring.
@@ -45,16 +124,17 @@ func (s *Service) acceptChange(to *jsapi.Address, m *wire.Msg, b *sublist.Batch)
 		changed = func() bool { return true }
 	}
 	if to.Call != jsapi.StreamUpdate {
-		early = s.precedesMetaTerm(b)
+		_, stamped := stampOf(m)
+		early = !stamped && s.precedesMetaTerm(b)
 	} else if p := s.Partition([]byte(to.Stream)); p != nil && p.Log() != nil {
 		logged := p.LoggedRevision()
-		log, early, changed = p.Log(), p.PrecedesTerm(b), func() bool {
+		log, early, changed = p.Log(), precedesTerm(p, m, b), func() bool {
 			now := g.Stream(p.ID)
 			return now != nil && !now.Deleted && now.SettingsRevision() > logged
 		}
 	}
-	if early && wire.Field(m.Body[:m.Header], hdrResent) == nil { // a call is only sent again if it has found no leader
-		return s.accept(to, m, b, func(r *request) { r.fail(jsapi.ErrClusterNotAvail) })
+	if early {
+		return s.accept(to, m, b, (*request).refuseLate)
 	}
 	term := log.Term()
 	return s.accept(to, m, b, func(r *request) {
@@ -85,6 +165,9 @@ func (a *API) fenceMetaTerms(ctx context.Context) {
 			return false
 		}
 		since = g.LedSince()
+		if term := g.Log().Term(); g.Log().Leader() == a.Env.Net.Self {
+			a.ledTerm.Store(term)
+		}
 		return true
 	}) {
 		a.mu.RLock()

@@ -5,11 +5,13 @@ import (
 	"fmt"
 	"log/slog"
 	"net/url"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"dunlin/internal/engine/consensus"
@@ -112,27 +114,56 @@ func TestReplacedLeaderDescribesNothing(t *testing.T) {
 	}
 }
 
-// TestLateDeleteAtANewLeader: n0 becomes the meta leader while its route from the client's server is stalled.
+// TestLateDeleteAtANewLeader: n0 becomes the meta leader while its link from the client's server is stalled.
 func TestLateDeleteAtANewLeader(t *testing.T) {
-	t.Run("stream", func(t *testing.T) { lateAtANewLeader(t, "plain", "STREAM.DELETE.S", `"success":true`) })
-	t.Run("account", func(t *testing.T) { lateAtANewLeader(t, "admin", "ACCOUNT.PURGE.$G", `"initiated":true`) })
+	const deleted, purged = `"success":true`, `"initiated":true`
+	t.Run("stream", func(t *testing.T) { lateAtANewLeader(t, withSlowRoute, "plain", "STREAM.DELETE.S", nil, deleted) })
+	t.Run("account", func(t *testing.T) { lateAtANewLeader(t, withSlowRoute, "admin", "ACCOUNT.PURGE.$G", nil, purged) })
+	t.Run("gateway", func(t *testing.T) { lateAtANewLeader(t, withSlowGateway, "plain", "STREAM.DELETE.S", nil, deleted) })
+	t.Run("sent again", func(t *testing.T) {
+		lateAtANewLeader(t, withSlowRoute, "plain", "STREAM.DELETE.S", nats.Header{"Dunlin-Again": {"1"}}, deleted)
+	})
 }
 
-func lateAtANewLeader(t *testing.T, user, call, done string) {
-	var servers topo.Cluster
-	slow := topo.NewRelay(t)
+func withStreams(t *testing.T, o *server.Options) {
+	o.JetStream, o.StoreDir, o.Tags = true, t.TempDir(), []string{o.ServerName}
+	o.SystemAccount, o.Accounts = "SYS", []*server.Account{{Name: "SYS"}}
+	o.Auth.NoAuthUser, o.Auth.Users = "plain", []*server.User{{Name: "plain", Password: "plain"}, {Name: "admin", Password: "admin", Account: "SYS"}}
+}
+
+// withSlowRoute starts three servers, of which n1 reaches n0 through a relay.
+func withSlowRoute(t *testing.T, slow *topo.Relay) (servers topo.Cluster) {
 	for i := range 3 {
 		servers = append(servers, servers.Start(t, i, slog.LevelInfo, func(i int, o *server.Options) {
-			o.JetStream, o.StoreDir = true, t.TempDir()
-			o.SystemAccount, o.Accounts = "SYS", []*server.Account{{Name: "SYS"}}
-			o.Auth.NoAuthUser, o.Auth.Users = "plain", []*server.User{{Name: "plain", Password: "plain"}, {Name: "admin", Password: "admin", Account: "SYS"}}
-			if i == 1 {
+			if withStreams(t, o); i == 1 {
 				slow.Aim(servers[0].ClusterAddr())
 				o.Cluster.Routes = []*url.URL{{Scheme: "nats-route", Host: slow.Addr().String()}}
 			}
 		}))
 		servers.WaitForRoutes(t, topo.DefaultRoutes)
 	}
+	return servers
+}
+
+// withSlowGateway does the same with three clusters of one server.
+func withSlowGateway(t *testing.T, slow *topo.Relay) topo.Cluster {
+	var all topo.Supercluster
+	for range 3 {
+		all = all.Grow(t, 1, func(c, _ int, o *server.Options) {
+			o.ServerName, o.Cluster = fmt.Sprint("n", c), server.Cluster{Name: o.Gateway.Name, Host: "127.0.0.1", Port: -1}
+			if withStreams(t, o); c == 1 {
+				slow.Aim(all[0][0].GatewayAddr())
+				o.Gateway.Remotes[0].URLs[0].Host = slow.Addr().String()
+			}
+		})
+		all.WaitForGateways(t)
+	}
+	return slices.Concat(all...)
+}
+
+func lateAtANewLeader(t *testing.T, start func(*testing.T, *topo.Relay) topo.Cluster, user, call string, header nats.Header, done string) {
+	slow := topo.NewRelay(t)
+	servers := start(t, slow)
 	admin, far, near := testkit.ConnectAs(t, servers[2], "admin"), testkit.JetStream(t, servers[1]), testkit.JetStream(t, servers[2])
 	lead := func(name string) {
 		testkit.Eventually(t, name+" is the meta leader", func() bool {
@@ -143,7 +174,7 @@ func lateAtANewLeader(t *testing.T, user, call, done string) {
 	}
 	create := func() {
 		testkit.Eventually(t, "there is a stream", func() bool {
-			_, err := near.CreateStream(t.Context(), jetstream.StreamConfig{Name: "S", Replicas: 3})
+			_, err := near.CreateStream(t.Context(), jetstream.StreamConfig{Name: "S", Placement: &jetstream.Placement{Tags: []string{"n2"}}})
 			return err == nil
 		})
 	}
@@ -153,7 +184,7 @@ func lateAtANewLeader(t *testing.T, user, call, done string) {
 	caller := testkit.ConnectAs(t, servers[1], user)
 	slow.Hold()
 	answers := testkit.Receive(t, caller, "answer")
-	if err := caller.PublishRequest("$JS.API."+call, "answer", nil); err != nil {
+	if err := caller.PublishMsg(&nats.Msg{Subject: "$JS.API." + call, Reply: "answer", Header: header}); err != nil {
 		t.Fatal(err)
 	}
 	if got := answers(testkit.Patience); !strings.Contains(got, done) {

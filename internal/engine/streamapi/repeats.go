@@ -33,9 +33,15 @@ func (r *request) resend() {
 		task.Sleep(r.svc.Env.Tasks.Context(), time.Until(arrivedAt.Add(resendLead)))
 	}
 	r.drop()
-	if times := r.headerUint(hdrResent); times < resendMax {
-		r.svc.Client.Request(r.msg.Subject, r.msg.Reply, wire.SetField(nil, r.msg.Header, hdrResent, strconv.AppendUint(nil, times+1, 10)), r.msg.Payload)
+	times := r.headerUint(hdrResent)
+	if times >= resendMax {
+		return
 	}
+	header := wire.SetField(nil, r.msg.Header, hdrResent, strconv.AppendUint(nil, times+1, 10))
+	if p := r.svc.Partition([]byte(r.to.Stream)); p != nil && p.Log() != nil && isStreamCall(r.to) {
+		header = withStamp(header, p.Log().Term())
+	}
+	r.svc.Client.Request(r.msg.Subject, r.msg.Reply, header, r.msg.Payload)
 }
 
 // arrivedCalls are the calls that new leaders on this server have received, by the hash of their subjects and the time

@@ -76,6 +76,9 @@ func (s *Service) subscribeAPI() {
 		return
 	}
 	s.subscribe(s, "$JS.API.>")
+	if s.answersAll() && s.Env.Net != nil && s.Account.Servers != nil { // an operator's calls get stamps
+		s.Account.SetStandby(&s.standby)
+	}
 	if s.Limits() != nil {
 		s.subscribe((*partition.AckSink)(s.Tenant), "$JS.ACK.>")
 		s.subscribe((*partition.FlowSink)(s.Tenant), "$JS.FC.>")
@@ -122,6 +125,11 @@ func (s *Service) dispatch(to *jsapi.Address, m *wire.Msg, b *sublist.Batch) boo
 	if to.Call == jsapi.StreamInfoCall && s.Env.Net != nil && s.Limits() != nil && wire.Field(m.Body[:m.Header], hdrStreamID) != nil {
 		return s.accept(to, m, b, (*request).awaitRevision)
 	}
+	if s.group() != nil && s.getsStamp(to) {
+		if term, ok := stampOf(m); ok {
+			return s.dispatchStamped(to, m, b, term)
+		}
+	}
 	if !s.answers(to) {
 		if s.holdForLeader(to, m, b) {
 			return true
@@ -144,8 +152,8 @@ func (s *Service) dispatch(to *jsapi.Address, m *wire.Msg, b *sublist.Batch) boo
 		return s.DirectGet(to, m, b)
 	case jsapi.StreamPurge, jsapi.ConsumerDelete, jsapi.ConsumerReset:
 		// An earlier leader may have executed its copy, and a second time would undo what clients have done since.
-		if p := s.Partition([]byte(to.Stream)); p != nil && p.PrecedesTerm(b) {
-			return s.accept(to, m, b, func(r *request) { r.fail(jsapi.ErrClusterNotAvail) })
+		if p := s.Partition([]byte(to.Stream)); p != nil && precedesTerm(p, m, b) {
+			return s.accept(to, m, b, (*request).refuseLate)
 		}
 	default:
 		if harmsIfLate(to.Call) {

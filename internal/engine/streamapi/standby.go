@@ -239,11 +239,48 @@ func (sb *standby) Missed(m *wire.Msg) {
 // Lost implements account.Standby. The leader may or may not have executed a request, so only those that can be repeated
 // without harm are sent again. The others get an error.
 func (sb *standby) Lost(requests []account.Request, led map[string]bool) {
-	sb.svc.Env.Tasks.Go("answer lost requests", func(context.Context) {
+	var term uint64
+	if g := sb.svc.group(); g != nil {
+		term = g.Log().Term()
+	}
+	sb.svc.Env.Tasks.Go("answer lost requests", func(ctx context.Context) {
 		for i := range requests {
 			sb.answerLost(&requests[i], led)
 		}
+		sb.answerLostMetaCalls(ctx, requests, term)
 	})
+}
+
+// answerLostMetaCalls answers the calls about the list of streams if the lost server turns out to have been the meta
+// leader, because another one is elected. A client that already has an answer ignores this one.
+func (sb *standby) answerLostMetaCalls(ctx context.Context, requests []account.Request, term uint64) {
+	s := sb.svc
+	requests = slices.DeleteFunc(requests, func(r account.Request) bool {
+		to, ok := jsapi.ParseAddress(r.Subject)
+		return !ok || isStreamCall(&to) || !proposingCalls[to.Call] && !idempotent[to.Call] || to.Domain != "" && to.Domain != s.Env.Domain
+	})
+	ctx, cancel := context.WithTimeout(ctx, leaderWait)
+	defer cancel()
+	if len(requests) == 0 || !task.Await(ctx, func(w *task.Waiter) bool {
+		w.Watch(&s.Env.Net.Changed)
+		g := s.group()
+		return g != nil && g.Log().Term() > term
+	}) {
+		return
+	}
+	for i := range requests {
+		to, _ := jsapi.ParseAddress(requests[i].Subject)
+		sb.repeatOrRefuse(&requests[i], to.Call)
+	}
+}
+
+// repeatOrRefuse handles a call that may or may not have been executed.
+func (sb *standby) repeatOrRefuse(r *account.Request, call jsapi.Call) {
+	if idempotent[call] && !r.Partial {
+		sb.resend(r)
+		return
+	}
+	sb.svc.Client.Publish(r.Reply, "", nil, jsapi.Encode(jsapi.Response{Type: call.ResponseType(), Error: jsapi.ErrClusterNotAvail}))
 }
 
 func (sb *standby) answerLost(r *account.Request, led map[string]bool) {
@@ -261,10 +298,8 @@ func (sb *standby) answerLost(r *account.Request, led map[string]bool) {
 	case !call:
 		sb.answerLostPublish(r, led)
 	case !isStreamCall(&to) || !led[to.Stream]:
-	case idempotent[to.Call] && !r.Partial:
-		sb.resend(r)
 	default:
-		sb.svc.Client.Publish(r.Reply, "", nil, jsapi.Encode(jsapi.Response{Type: to.Call.ResponseType(), Error: jsapi.ErrClusterNotAvail}))
+		sb.repeatOrRefuse(r, to.Call)
 	}
 }
 

@@ -117,17 +117,23 @@ func (s *Service) elected(to *jsapi.Address) bool {
 	return !isStreamCall(to) && g != nil && g.Log().Leader() == s.Env.Net.Self && !g.IsLeader()
 }
 
-// holdLeaderless keeps a call that no server answers because there is no leader. Only the client's own server and a
-// server that is about to lead do that. If there is a leader soon, it sends the call again.
+// ledLast reports whether this server answered a call about the list of streams until the present election.
+func (s *Service) ledLast(to *jsapi.Address) bool {
+	g, led := s.group(), s.api.ledTerm.Load()
+	return !isStreamCall(to) && g != nil && led != 0 && g.Log().Term() <= led+1
+}
+
+// holdLeaderless keeps a call that no server answers because there is no leader. Only the client's own server, the last
+// leader and a server that is about to lead do that. If there is a leader soon, it sends the call again.
 func (s *Service) holdLeaderless(to *jsapi.Address, m *wire.Msg, b *sublist.Batch) bool {
-	if _, server := b.Origin.(sublist.PeerSink); server && !s.elected(to) || len(m.Reply) == 0 || to.Call == jsapi.ConsumerNext || to.Call == jsapi.DirectGet {
+	if _, server := b.Origin.(sublist.PeerSink); server && !s.elected(to) && !s.ledLast(to) || len(m.Reply) == 0 || to.Call == jsapi.ConsumerNext || to.Call == jsapi.DirectGet {
 		return false
 	}
 	if systemCalls[to.Call] && !s.Account.IsSystem || s.leaderless(to, m.Subject) == nil {
 		return false
 	}
-	if harmsIfLate(to.Call) && b.Link != nil && wire.Field(m.Body[:m.Header], hdrResent) == nil { // see precedesMetaTerm
-		return s.accept(to, m, b, func(r *request) { r.fail(jsapi.ErrClusterNotAvail) })
+	if harmsIfLate(to.Call) && b.Link != nil { // see precedesMetaTerm
+		return s.accept(to, m, b, (*request).refuseLate)
 	}
 	return s.accept(to, m, b, (*request).awaitLeader)
 }

@@ -130,6 +130,19 @@ var Managing = func() (list []string) {
 	return list
 }()
 
+// MayManage is a quick test for a subject that begins with "$JS.". It is true for the calls about streams, servers and
+// accounts, and false for the frequent messages: acknowledgements, pulls, direct gets and writes to buckets.
+func MayManage(subj []byte) bool {
+	if bytes.HasPrefix(subj, []byte(ackRoot)) {
+		return false
+	}
+	verb, ok := bytes.CutPrefix(subj, []byte(apiPrefix))
+	if !ok {
+		_, verb, _ = bytes.Cut(subj, []byte(".API."))
+	}
+	return len(verb) > 0 && (verb[0] == 'S' || verb[0] == 'A')
+}
+
 const (
 	apiRoot      = "$JS."
 	apiPrefix    = "$JS.API."

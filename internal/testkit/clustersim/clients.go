@@ -14,6 +14,7 @@ import (
 
 // startClients starts the applications. Each step uses another server, whatever state that is in.
 func (w *world) startClients() {
+	w.streams[0].repeat(w.manage)
 	for _, s := range w.streams {
 		s.repeat(s.probe)
 		for range 2 {
@@ -45,8 +46,15 @@ func (w *world) burst() {
 		for range 3 {
 			w.background.Go(s.write)
 		}
+		w.background.Go(w.manage)
 	}
 	w.wait(w.between(0, 2*(w.roundTrip+w.syncTime)))
+}
+
+// manage makes a call to the meta leader. Any answer will do, but it must come as soon as those of a replicated stream.
+func (w *world) manage() {
+	calls := []string{"STREAM.NAMES", "STREAM.DELETE.MISSING", "STREAM.CREATE.INVALID"}
+	_, _ = w.streams[0].request(w.anyMachine(), &nats.Msg{Subject: "$JS.API." + calls[rand.IntN(len(calls))]})
 }
 
 func (s *stream) write() {

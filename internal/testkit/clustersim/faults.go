@@ -148,7 +148,12 @@ func (w operator) shuffled(n int) (these, those []*machine) {
 // stalledLink stalls the link between two servers, in one direction or both. All others still reach both.
 func (w operator) stalledLink() {
 	ends, others := w.shuffled(2)
-	w.expect(afterFault, func(*stream) []*machine { return others })
+	w.expect(afterFault, func(s *stream) []*machine {
+		if s.dependsOn(ends[0]) && s.dependsOn(ends[1]) { // its only replica is moving from one to the other
+			return nil
+		}
+		return others
+	})
 	w.burst()
 	if w.stall(ends[:1], ends[1:]); w.random.IntN(2) == 0 {
 		w.stall(ends[1:], ends[:1])
