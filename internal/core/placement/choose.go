@@ -16,6 +16,7 @@ type Server struct {
 	Tags    []string
 	Closed  bool // it keeps its replicas, but gets no others
 	Up      bool
+	Unfit   bool // it is up, but its disk cannot store messages now
 	Free    int64 // bytes that streams may still reserve, in the type of storage in question
 	Streams int   // that have a replica there
 
@@ -106,14 +107,15 @@ func choose(servers []Server, cluster string, want Want, have []uint64) ([]uint6
 	return chosen, nil
 }
 
-// better sorts servers: first those that have a replica, then those that are up, those with fewer streams, and those
-// with more space.
+// better sorts servers: first those that have a replica, then those that are up, those whose disk works, those with fewer
+// streams, and those with more space.
 func better(a, b Server, have []uint64) int {
 	hasA, hasB := slices.Index(have, a.Number), slices.Index(have, b.Number)
 	return cmp.Or(
 		whether(hasB >= 0)-whether(hasA >= 0),
 		whether(b.Up)-whether(a.Up),
 		cmp.Compare(hasA, hasB),
+		whether(a.Unfit)-whether(b.Unfit),
 		cmp.Compare(a.Streams, b.Streams),
 		cmp.Compare(b.Free, a.Free),
 		cmp.Compare(a.Number, b.Number),

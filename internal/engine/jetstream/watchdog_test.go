@@ -325,3 +325,26 @@ func TestStepDownToABadDisk(t *testing.T) {
 		f.ExpectError("STREAM.LEADER.STEPDOWN.S", fmt.Sprintf(`{"placement":{"preferred":"S%d"}}`, sick), "no replacement peer")
 	})
 }
+
+// TestNewStreamsAvoidABadDisk: that server has the fewest streams, but could not store one.
+func TestNewStreamsAvoidABadDisk(t *testing.T) {
+	for name, fault := range diskFaults {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f := streamtest.NewCluster(t)
+				f.Create(`{"name":"S","subjects":["s"],"num_replicas":3}`)
+				sick := f.All()[storeWithin(f, 3*time.Second, "old")]
+				fault(sick)
+				storeWithin(f, 3*time.Second, "new")
+				time.Sleep(5 * time.Second)
+				for i := range 4 {
+					name := fmt.Sprint("ONE", i)
+					f.Create(`{"name":"` + name + `"}`)
+					if _, by := f.Expect(name, "message", `"seq":1`); f.All()[by] == sick {
+						t.Errorf("%s is on the server with the bad disk", name)
+					}
+				}
+			})
+		})
+	}
+}

@@ -191,6 +191,7 @@ func (pl *Placer) candidates(kind jsapi.Storage) (list []placement.Server) {
 				free = max(0, capacity-loads[p.Node].Reserved)
 			}
 			add(p.Node, p.Cluster, p.Tags, free)
+			list[len(list)-1].Unfit = p.Unfit
 		}
 	}
 	for _, s := range pl.g.Servers() {
