@@ -45,7 +45,7 @@ func (p *Partition) answerDeadLetter(consumer string, seq uint64, stored bool, r
 		}
 		if now := p.now(); refusal != nil && now >= l.deadLetterQuiet {
 			l.deadLetterQuiet = now + int64(time.Minute)
-			p.env.Log.Warn(fmt.Sprintf("Dead letters of stream %q in account %q are refused: %v. Their messages stay until they expire; make room in the stream for dead letters, or raise its limits", p.Name, p.Tenant.Account.Name, refusal))
+			p.env.Log.Warn(fmt.Sprintf("Dead letters of stream %q in account %q are refused: %v. Their messages stay in the stream; make room for the letters, raise the limits, or delete those messages", p.Name, p.Tenant.Account.Name, refusal))
 		}
 		if c := l.consumer(consumer); c != nil && c.dispatch != nil {
 			c.dispatch.AnswerDeadLetter(seq, stored)
