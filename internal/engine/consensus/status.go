@@ -19,6 +19,7 @@ type Status struct {
 	// Settled is set by the leader: no change of members is in progress, and removed replicas may be deleted. Before
 	// that, the others may still need them to elect a leader.
 	Settled  bool
+	Impaired bool            // this member has stopped or is unfit, so the rest may be out of date
 	Stays    bool            // this server leads, and has begun no transfer
 	Replicas []ReplicaStatus // by number; only on the leader
 }
@@ -38,6 +39,7 @@ func (l *Log) Status() Status {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	s := l.group.status()
+	s.Impaired = l.stopped || l.isUnfit(l.self)
 	for i := range s.Replicas {
 		r := &s.Replicas[i]
 		r.Unfit = l.isUnfit(r.Replica)

@@ -47,6 +47,14 @@ func TestTwoServersMeet(t *testing.T) {
 			f.Until(subject, "after", `"seq":2`)
 		}
 		f.Until("$JS.API.STREAM.CREATE.C", `{"name":"C","subjects":["c"],"num_replicas":2}`, `"did_create":true`)
+		for self, s := range f.All() { // both have led a group in the same term, but only one of them answers for it
+			if g := s.Engine.MetaGroup(); !g.IsLeader() {
+				answer := s.AskWithHeader(fmt.Appendf(nil, "NATS/1.0\r\nDunlin-Term: %d\r\n\r\n", g.Log().Term()), "$JS.API.STREAM.DELETE.C", "")
+				if time.Sleep(time.Second); len(answer) > 0 {
+					t.Errorf("server %d answers %s", self, <-answer)
+				}
+			}
+		}
 		for self := range f.All() { // this survives a restart
 			f.Start(self, f.Kill(self))
 		}

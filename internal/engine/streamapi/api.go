@@ -30,8 +30,8 @@ type API struct {
 	mu       sync.RWMutex
 	services map[string]*Service
 
-	fencedSince atomic.Int64  // when the meta term began for which all links are fenced
-	ledTerm     atomic.Uint64 // the last term in which this server was the meta leader
+	fencedSince atomic.Int64 // when the meta term began for which all links are fenced
+	led         atomic.Pointer[leadership]
 }
 
 // New returns an API without accounts.

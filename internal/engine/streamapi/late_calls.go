@@ -9,6 +9,7 @@ import (
 	"dunlin/internal/base/task"
 	"dunlin/internal/core/sublist"
 	"dunlin/internal/engine/consensus"
+	"dunlin/internal/engine/metagroup"
 	"dunlin/internal/engine/partition"
 	"dunlin/internal/proto/jsapi"
 	"dunlin/internal/proto/wire"
@@ -42,11 +43,41 @@ func (sb *standby) Stamp(m *wire.Msg, own bool) []byte {
 	if !ok || g == nil || !s.getsStamp(&to) {
 		return nil
 	}
-	term := g.Log().Term()
-	if own && len(m.Reply) > 0 && s.leaderless(&to, m.Subject) != nil {
+	term, known := s.api.metaTerm(g)
+	switch _, stamped := stampOf(m); {
+	case !known && stamped:
+		return wire.DropField(nil, m.Body[:m.Header], hdrTerm)
+	case !known:
+		return nil
+	case own && len(m.Reply) > 0 && s.leaderless(&to, m.Subject) != nil:
 		term = 0
 	}
 	return withStamp(m.Body[:m.Header], term)
+}
+
+// metaTerm returns the term of the meta group, and false if this server would not learn of a later one.
+func (a *API) metaTerm(g *metagroup.Group) (term uint64, known bool) {
+	status, up := g.Log().Status(), 0
+	for _, node := range status.Members.Voters {
+		if a.Env.Net.IsUp(node) {
+			up++
+		}
+	}
+	return status.Term, 2*up > len(status.Members.Voters) && !status.Impaired && !a.member.WasRemoved()
+}
+
+// leadership is a term in which this server was the meta leader. Terms of different groups have nothing in common.
+type leadership struct {
+	group *metagroup.Group
+	term  uint64
+}
+
+// ledTerm returns the last term in which this server led a group; 0 if there is none.
+func (a *API) ledTerm(g *metagroup.Group) uint64 {
+	if led := a.led.Load(); led != nil && led.group == g {
+		return led.term
+	}
+	return 0
 }
 
 // getsStamp reports whether a call is for this cluster's meta leader, and must not be executed late.
@@ -66,7 +97,7 @@ func (s *Service) dispatchStamped(to *jsapi.Address, m *wire.Msg, b *sublist.Bat
 		return s.acceptChange(to, m, b)
 	case term == now && s.elected(to):
 		return s.accept(to, m, b, func(r *request) { r.awaitOwnTerm(term) })
-	case term < now && leads, term == s.api.ledTerm.Load(), !server && s.leaderless(to, m.Subject) != nil:
+	case term < now && leads, term == s.api.ledTerm(g), !server && s.leaderless(to, m.Subject) != nil:
 		return s.accept(to, m, b, (*request).refuseLate)
 	}
 	return false
@@ -166,7 +197,7 @@ func (a *API) fenceMetaTerms(ctx context.Context) {
 		}
 		since = g.LedSince()
 		if term := g.Log().Term(); g.Log().Leader() == a.Env.Net.Self {
-			a.ledTerm.Store(term)
+			a.led.Store(&leadership{g, term})
 		}
 		return true
 	}) {

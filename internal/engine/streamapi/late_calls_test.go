@@ -165,13 +165,6 @@ func lateAtANewLeader(t *testing.T, start func(*testing.T, *topo.Relay) topo.Clu
 	slow := topo.NewRelay(t)
 	servers := start(t, slow)
 	admin, far, near := testkit.ConnectAs(t, servers[2], "admin"), testkit.JetStream(t, servers[1]), testkit.JetStream(t, servers[2])
-	lead := func(name string) {
-		testkit.Eventually(t, name+" is the meta leader", func() bool {
-			_, _ = admin.Request("$JS.API.META.LEADER.STEPDOWN", fmt.Appendf(nil, `{"placement":{"preferred":%q}}`, name), time.Second)
-			m, err := admin.Request("$SYS.REQ.SERVER.PING.JSZ", fmt.Appendf(nil, `{"server_name":%q,"leader_only":true}`, name), 200*time.Millisecond)
-			return err == nil && strings.Contains(string(m.Data), `"leader":"`+name)
-		})
-	}
 	create := func() {
 		testkit.Eventually(t, "there is a stream", func() bool {
 			_, err := near.CreateStream(t.Context(), jetstream.StreamConfig{Name: "S", Placement: &jetstream.Placement{Tags: []string{"n2"}}})
@@ -179,7 +172,7 @@ func lateAtANewLeader(t *testing.T, start func(*testing.T, *topo.Relay) topo.Clu
 		})
 	}
 	create()
-	lead("n2")
+	leadMeta(t, admin, "n2")
 	testkit.Eventually(t, "n1 knows the leader", func() bool { _, err := far.AccountInfo(t.Context()); return err == nil })
 	caller := testkit.ConnectAs(t, servers[1], user)
 	slow.Hold()
@@ -191,9 +184,41 @@ func lateAtANewLeader(t *testing.T, start func(*testing.T, *topo.Relay) topo.Clu
 		t.Fatal(got)
 	}
 	create()
-	lead("n0")
+	leadMeta(t, admin, "n0")
 	slow.Release()
 	if got := answers(time.Second); strings.Contains(got, done) { // there is none if the route has been given up
 		t.Error("the new stream was deleted, too")
 	}
+}
+
+func leadMeta(t *testing.T, admin *nats.Conn, name string) {
+	t.Helper()
+	testkit.Eventually(t, name+" is the meta leader", func() bool {
+		_, _ = admin.Request("$JS.API.META.LEADER.STEPDOWN", fmt.Appendf(nil, `{"placement":{"preferred":%q}}`, name), time.Second)
+		m, err := admin.Request("$SYS.REQ.SERVER.PING.JSZ", fmt.Appendf(nil, `{"server_name":%q,"leader_only":true}`, name), 200*time.Millisecond)
+		return err == nil && strings.Contains(string(m.Data), `"leader":"`+name)
+	})
+}
+
+// deleteThrough creates and deletes streams through a server, until a deletion is reported as a success.
+func deleteThrough(t *testing.T, s *testkit.Server) {
+	t.Helper()
+	js := testkit.JetStream(t, s)
+	testkit.Eventually(t, "a stream is deleted through "+s.Name(), func() bool {
+		_, err := js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "S"})
+		return err == nil && js.DeleteStream(t.Context(), "S") == nil
+	})
+}
+
+// TestDeleteThroughARemovedServer: it still has clients, but no longer learns of elections.
+func TestDeleteThroughARemovedServer(t *testing.T) {
+	servers := topo.StartCluster(t, 4, func(_ int, o *server.Options) { withStreams(t, o) })
+	admin := testkit.ConnectAs(t, servers[0], "admin")
+	testkit.Eventually(t, "n1 is removed", func() bool {
+		m, err := admin.Request("$JS.API.SERVER.REMOVE", []byte(`{"peer":"n1"}`), testkit.Patience)
+		return err == nil && strings.Contains(string(m.Data), `"success":true`)
+	})
+	leadMeta(t, admin, "n0")
+	leadMeta(t, admin, "n2")
+	deleteThrough(t, servers[1])
 }

@@ -15,6 +15,7 @@ import (
 	"dunlin/internal/core/consumer"
 	"dunlin/internal/core/meta"
 	"dunlin/internal/core/sublist"
+	"dunlin/internal/engine/consensus"
 	"dunlin/internal/engine/partition"
 	"dunlin/internal/proto/jsapi"
 	"dunlin/internal/proto/wire"
@@ -239,21 +240,21 @@ func (sb *standby) Missed(m *wire.Msg) {
 // Lost implements account.Standby. The leader may or may not have executed a request, so only those that can be repeated
 // without harm are sent again. The others get an error.
 func (sb *standby) Lost(requests []account.Request, led map[string]bool) {
-	var term uint64
+	var before consensus.Status
 	if g := sb.svc.group(); g != nil {
-		term = g.Log().Term()
+		before = g.Log().Status()
 	}
 	sb.svc.Env.Tasks.Go("answer lost requests", func(ctx context.Context) {
 		for i := range requests {
 			sb.answerLost(&requests[i], led)
 		}
-		sb.answerLostMetaCalls(ctx, requests, term)
+		sb.answerLostMetaCalls(ctx, requests, before.Leader, before.Term)
 	})
 }
 
-// answerLostMetaCalls answers the calls about the list of streams if the lost server turns out to have been the meta
-// leader, because another one is elected. A client that already has an answer ignores this one.
-func (sb *standby) answerLostMetaCalls(ctx context.Context, requests []account.Request, term uint64) {
+// answerLostMetaCalls answers the calls about the list of streams if the meta leader of a term turns out to have
+// gone. A client that already has an answer ignores this one.
+func (sb *standby) answerLostMetaCalls(ctx context.Context, requests []account.Request, leader consensus.Node, term uint64) {
 	s := sb.svc
 	requests = slices.DeleteFunc(requests, func(r account.Request) bool {
 		to, ok := jsapi.ParseAddress(r.Subject)
@@ -265,7 +266,7 @@ func (sb *standby) answerLostMetaCalls(ctx context.Context, requests []account.R
 		w.Watch(&s.Env.Net.Changed)
 		g := s.group()
 		return g != nil && g.Log().Term() > term
-	}) {
+	}) || s.Env.Net.IsUp(leader) {
 		return
 	}
 	for i := range requests {

@@ -119,8 +119,8 @@ func (s *Service) elected(to *jsapi.Address) bool {
 
 // ledLast reports whether this server answered a call about the list of streams until the present election.
 func (s *Service) ledLast(to *jsapi.Address) bool {
-	g, led := s.group(), s.api.ledTerm.Load()
-	return !isStreamCall(to) && g != nil && led != 0 && g.Log().Term() <= led+1
+	g := s.group()
+	return !isStreamCall(to) && g != nil && s.api.ledTerm(g) != 0 && time.Since(time.Unix(0, g.LedSince())) < leaderWait
 }
 
 // holdLeaderless keeps a call that no server answers because there is no leader. Only the client's own server, the last

@@ -16,11 +16,14 @@ import (
 const Patience = 10 * time.Second
 
 // Ask publishes a request. The channel receives each response as reply subject, newline, header and payload.
-func (s *Server) Ask(subject, body string) <-chan string {
+func (s *Server) Ask(subject, body string) <-chan string { return s.AskWithHeader(nil, subject, body) }
+
+// AskWithHeader is Ask for a request that has a header.
+func (s *Server) AskWithHeader(header []byte, subject, body string) <-chan string {
 	responses := make(chan string, 1000)
 	reply := fmt.Sprint("_INBOX.", s.LastID.Add(1))
 	s.Client.Subscribe(reply, "", func(m *local.Msg) { responses <- m.Reply + "\n" + string(m.Header) + string(m.Payload) })
-	if !s.Client.Request(subject, reply, nil, []byte(body)) {
+	if !s.Client.Request(subject, reply, header, []byte(body)) {
 		s.T.Fatal("the client takes no more")
 	}
 	return responses
