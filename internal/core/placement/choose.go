@@ -16,7 +16,7 @@ type Server struct {
 	Tags    []string
 	Closed  bool // it keeps its replicas, but gets no others
 	Up      bool
-	Unfit   bool // it is up, but its disk cannot store messages now
+	Unfit   bool  // it is up, but its disk cannot store messages now
 	Free    int64 // bytes that streams may still reserve, in the type of storage in question
 	Streams int   // that have a replica there
 
