@@ -94,7 +94,7 @@ func indexError(token string, index int) error {
 // plain text, functions of the form {{name(arguments)}}, $n for the n-th wildcard, or a final '>' for what the '>' of
 // source matched.
 func NewTransform(source, destination string) (*Transform, error) {
-	if !subject.Valid(source) {
+	if !subject.ValidShape(source) {
 		return nil, fmt.Errorf("subject %q is not a valid subject", source)
 	}
 	tokens := strings.Split(destination, ".")

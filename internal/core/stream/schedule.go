@@ -48,16 +48,20 @@ func (m *Machine) parseSchedule(f *fields) (s jsapi.Schedule, refused *jsapi.Err
 	return jsapi.ParseSchedule(f.text(schedule), zone)
 }
 
+// isLiteral is subject.ValidLiteral without its limit on the length: commands that are already in a log must keep their
+// effect.
+func isLiteral(name []byte) bool { return subject.ValidShape(name) && subject.IsLiteral(name) }
+
 // holds reports whether a subject belongs to the stream.
 func (m *Machine) holds(name []byte) bool {
-	return subject.ValidLiteral(name) && slices.ContainsFunc(m.config.Subjects, func(s string) bool { return subject.Matches(name, s) })
+	return isLiteral(name) && slices.ContainsFunc(m.config.Subjects, func(s string) bool { return subject.Matches(name, s) })
 }
 
 // cancelAllowed checks a message that ends a schedule: it contains the schedule's subject, and "purge" as its next
 // time.
 func (m *Machine) cancelAllowed(f *fields, name []byte) *jsapi.Error {
 	which := f.value[scheduler]
-	if !f.is(scheduler) || f.text(scheduleNext) != jsapi.ScheduleNextPurge || !subject.ValidLiteral(which) || bytes.Equal(which, name) {
+	if !f.is(scheduler) || f.text(scheduleNext) != jsapi.ScheduleNextPurge || !isLiteral(which) || bytes.Equal(which, name) {
 		return jsapi.ErrMessageSchedulesSchedulerInvalid
 	}
 	if !m.config.AllowMsgSchedules {

@@ -107,8 +107,9 @@ type Conn struct {
 	inMsgs  atomic.Int64
 	inBytes atomic.Int64
 
-	untraced atomic.Bool
-	pongs    *pongs
+	untraced    atomic.Bool
+	unfitLogged atomic.Int64 // when Unfit last logged, in Unix nanoseconds
+	pongs       *pongs
 }
 
 // Open makes c ready for use.

@@ -27,9 +27,13 @@ func IsAny[T Text](token T) bool { return len(token) == 1 && token[0] == Any }
 // IsRest reports whether token is the wildcard '>'.
 func IsRest[T Text](token T) bool { return len(token) == 1 && token[0] == Rest }
 
-// Valid reports whether a configuration may contain s as a subject to subscribe to: it is well-formed, and has no white
-// space (space, tab, CR, LF, FF).
-func Valid[T Text](s T) bool {
+// Valid reports whether a configuration may contain s as a subject to subscribe to: it has a valid shape, and at most
+// LenMax bytes.
+func Valid[T Text](s T) bool { return len(s) <= LenMax && ValidShape(s) }
+
+// ValidShape reports whether s is well-formed, and has no white space (space, tab, CR, LF, FF). It is Valid for what is
+// already stored, which may be older than LenMax.
+func ValidShape[T Text](s T) bool {
 	for i := 0; i < len(s); i++ {
 		switch s[i] {
 		case ' ', '\t', '\r', '\n', '\f':
