@@ -302,6 +302,7 @@ func TestSchedulePatterns(t *testing.T) {
 func TestScheduleTimes(t *testing.T) {
 	for _, c := range []struct{ pattern, zone, after, want string }{
 		{"@at 2020-01-01T00:00:00Z", "", "2026-11-22T19:31:14.05Z", "2020-01-01T00:00:00Z"},
+		{"@at 0001-01-01T00:00:00Z", "", "2026-11-22T19:31:14.05Z", "0001-01-01T00:00:00Z"}, // Go's zero time
 		{"@every 1s", "", "2026-11-22T19:31:14.05Z", "2026-11-22T19:31:15Z"},
 		{"@every 1s", "", "2026-11-22T19:31:14.75Z", "2026-11-22T19:31:16Z"},
 		{"@every 1.5s", "", "2026-11-22T19:31:14.45Z", "2026-11-22T19:31:15.5Z"},

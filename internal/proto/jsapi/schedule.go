@@ -63,7 +63,7 @@ func parseCron(pattern, zone string) (s Schedule, problem *Error) {
 }
 
 // Once reports whether the schedule produces only one message.
-func (s *Schedule) Once() bool { return !s.at.IsZero() }
+func (s *Schedule) Once() bool { return s.every == 0 && s.cron == nil }
 
 // Next returns the first time after the given one; ok is false if there is none. For a schedule that produces only one
 // message, it is always the time of that message, even if it has passed.
