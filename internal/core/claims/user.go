@@ -1,6 +1,7 @@
 package claims
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -16,7 +17,8 @@ import (
 // User is a user's JWT with a valid signature. Account.Admit decides whether the signer may speak for an account.
 type User struct {
 	*jwt.UserClaims
-	Account string // public key of the user's account
+	Account  string // public key of the user's account
+	answered bool   // the JWT comes from an auth callout service
 }
 
 // userMax bounds the JWT of a user; a CONNECT line is shorter.
@@ -34,11 +36,32 @@ func ReadUser(text string) (*User, error) {
 	if err := invalid(c); err != nil {
 		return nil, fmt.Errorf("the user's JWT is invalid: %w", err)
 	}
-	u := &User{c, c.Issuer}
+	u := &User{UserClaims: c, Account: c.Issuer}
 	if c.IssuerAccount != "" {
 		u.Account = c.IssuerAccount
 	}
 	return u, nil
+}
+
+// ReadAnswer reads the JWT of a user in the answer of an auth callout service.
+func ReadAnswer(text string) (*User, error) {
+	u, err := ReadUser(text)
+	if err != nil {
+		return nil, err
+	}
+	u.answered = true
+	return u, nil
+}
+
+// rules returns the user's own permissions and limits. A JWT omits a limit of 0, but a service that writes its answers
+// by hand omits the limits that it does not need. So in an answer, a missing limit only means 0 if the other two are
+// present, as they are when a JWT library has written it.
+func (u *User) rules() jwt.UserPermissionLimits {
+	r := u.UserPermissionLimits
+	if u.answered && (r.Data == 0 || r.Subs == 0 && r.Payload == 0) {
+		r.Subs, r.Payload = cmp.Or(r.Subs, jwt.NoLimit), cmp.Or(r.Payload, jwt.NoLimit)
+	}
+	return r
 }
 
 // Login describes a connection, apart from its JWT.
@@ -87,7 +110,7 @@ func (a *Account) Admit(u *User, at *Login) (*Grant, error) {
 	case revoked(a.Revocations, u.Subject, u.IssuedAt):
 		return nil, ErrRevoked
 	}
-	rules := u.UserPermissionLimits
+	rules := u.rules()
 	if scope != nil {
 		if err := scope.ValidateScopedSigner(u.UserClaims); err != nil {
 			return nil, fmt.Errorf("the user's JWT is signed by a scoped key: %w", err)
@@ -108,7 +131,8 @@ func (u *User) Alone(at *Login) (*Grant, error) {
 	case !inForce(&u.ClaimsData, at.Now):
 		return nil, errors.New("the user's JWT is not valid yet")
 	}
-	return (&Account{AccountClaims: new(jwt.AccountClaims)}).grant(u, &u.UserPermissionLimits, at)
+	rules := u.rules()
+	return (&Account{AccountClaims: new(jwt.AccountClaims)}).grant(u, &rules, at)
 }
 
 // grant applies rules, which come from the user or from its role.

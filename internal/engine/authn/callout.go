@@ -82,6 +82,9 @@ func (c *Callout) account() string {
 
 // byService lets the configured service decide.
 func (a *Authenticator) byService(ctx context.Context, req *Request, proxy string) (*Identity, error) {
+	if err := a.checkProxy(req, proxy); err != nil {
+		return nil, err
+	}
 	c := a.callout
 	u, text, err := a.question(ctx, &Question{
 		Request: req, Account: c.account(), Subject: c.Issuer, XKey: c.XKey,
@@ -109,6 +112,26 @@ func (a *Authenticator) byService(ctx context.Context, req *Request, proxy strin
 	}
 	id.issuer = c.Issuer
 	return a.guard(id, c.account())
+}
+
+// checkProxy applies proxy_required to a client that the service decides about: that of the authorization block, and
+// that of the configured user whom the client names.
+func (a *Authenticator) checkProxy(req *Request, proxy string) error {
+	if proxy != "" {
+		return nil
+	}
+	named := []*user{a.users[req.User], a.keys[req.Nkey]}
+	if a.certs != nil {
+		u, _ := a.certs.find(req.TLS)
+		named = append(named, u)
+	}
+	if req.User+req.Password+req.Token+req.Nkey+req.JWT == "" {
+		named = append(named, a.noAuth)
+	}
+	if a.proxyRequired || slices.ContainsFunc(named, func(u *user) bool { return u != nil && u.proxyRequired }) {
+		return refuse(ErrProxyRequired, claimed(req), "")
+	}
+	return nil
 }
 
 // bySignedService lets the service of an account in operator mode decide about a client that has presented a JWT of
@@ -226,6 +249,9 @@ func (a *Authenticator) renewAnswered(old *Identity, req *Request) (*Identity, e
 	}
 	if !old.Until.IsZero() && !req.login().Now.Before(old.Until) {
 		return nil, refuse(ErrExpired, quoted("User", old.User), claims.ErrExpired.Error())
+	}
+	if err := a.checkProxy(req, old.ProxyKey); err != nil {
+		return nil, err
 	}
 	return old, nil
 }

@@ -201,7 +201,7 @@ func (a *Asker) read(q *authn.Question, id string, answer []byte) (*claims.User,
 	case r.Error != "":
 		return nil, "", fmt.Errorf("the service refuses the client: %s", oneLine(r.Error))
 	}
-	u, err := claims.ReadUser(r.Jwt)
+	u, err := claims.ReadAnswer(r.Jwt)
 	if err == nil && u.Subject != id {
 		err = errors.New("the user in the answer is not the one in the request")
 	}

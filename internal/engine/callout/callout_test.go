@@ -401,3 +401,53 @@ func TestSlowCallout(t *testing.T) {
 		t.Errorf("%d clients are connected; the late answer has let one in", n)
 	}
 }
+
+// TestCalloutProxyRequired: the service cannot let a client in that the configuration only accepts through a proxy.
+func TestCalloutProxyRequired(t *testing.T) {
+	sv := &service{t: t, issuer: testkit.NewSigner(t, nkeys.CreateAccount), decide: byName(t)}
+	o := calloutOptions(sv.issuer)
+	o.Auth.TrustedProxies = []string{testkit.NewSigner(t, nkeys.CreateUser).ID}
+	o.Auth.Users[1].ProxyRequired = true
+	s := testkit.Start(t, o)
+	sv.serve(testkit.Connect(t, s, nats.UserInfo("auth", "auth")))
+	testkit.WantRefused(t, s, "a user with proxy_required", nats.UserInfo("ann", "ann"))
+	bob := testkit.Connect(t, s, nats.UserInfo("bob", "bob"), nats.NoReconnect())
+
+	o = o.Clone()
+	o.Auth.ProxyRequired = true
+	if err := s.ReloadOptions(testkit.Local(o)); err != nil {
+		t.Fatal(err)
+	}
+	testkit.Eventually(t, "the end of a connection without a proxy", bob.IsClosed)
+	for _, name := range []string{"bob", "joe"} {
+		testkit.WantRefused(t, s, name+" with proxy_required in the authorization block", nats.UserInfo(name, name))
+	}
+	if n := sv.asked.Load(); n != 1 {
+		t.Errorf("the service was asked %d times; expected once, about the login that needed no proxy", n)
+	}
+}
+
+// TestCalloutOmittedLimits: an answer without limits restricts nothing, but a JWT library can still forbid subscriptions.
+func TestCalloutOmittedLimits(t *testing.T) {
+	limits := map[string]jwt.NatsLimits{
+		"none": {}, "subs": {Subs: 5}, "data": {Data: -1}, "payload": {Payload: 100},
+		"publisher": {Data: -1, Payload: -1},
+	}
+	sv := &service{t: t, issuer: testkit.NewSigner(t, nkeys.CreateAccount)}
+	sv.decide = func(_ *jwt.AuthorizationRequestClaims, u *jwt.UserClaims, _ *jwt.AuthorizationResponseClaims) string {
+		u.Audience, u.NatsLimits = "APP", limits[u.Name]
+		return ""
+	}
+	s := testkit.Start(t, calloutOptions(sv.issuer))
+	sv.serve(testkit.Connect(t, s, nats.UserInfo("auth", "auth")))
+	for name := range limits {
+		c := testkit.Join(t, s.Address(), `"user":"`+name+`","pass":"x"`)
+		c.Send("SUB a 1\r\nPUB a 2\r\nhi\r\n")
+		if name == "publisher" {
+			c.Want("-ERR 'maximum subscriptions exceeded'")
+		} else {
+			c.Want("MSG a 1 2", "hi")
+		}
+		c.Close()
+	}
+}
