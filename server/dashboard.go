@@ -10,6 +10,7 @@ import (
 
 	"dunlin/internal/base/websocket"
 	"dunlin/internal/engine/authn"
+	"dunlin/internal/ops/config"
 	"dunlin/internal/ops/dashboard"
 	"dunlin/internal/peer/client"
 	"dunlin/internal/peer/conn"
@@ -21,7 +22,7 @@ import (
 // like such a browser, unless it names the client.
 type dashboardLogin struct {
 	*env
-	auth   atomic.Pointer[authn.Authenticator] // refuses clients without credentials
+	auth   atomic.Pointer[authn.Authenticator] // refuses clients that prove no secret
 	local  listenerHost                        // for browsers on this machine
 	remote listenerHost                        // for all other browsers
 }
@@ -29,12 +30,13 @@ type dashboardLogin struct {
 // compile prepares the login of pages.
 func (d *dashboardLogin) compile(r *rules) error {
 	a := r.auth
-	if auth := r.opts.Auth; auth.NoAuthUser != "" || auth.OpenToRest || r.opts.Operator.Sentinel != "" {
+	if auth := r.opts.Auth; auth.NoAuthUser != "" || auth.OpenToRest || r.opts.Operator.Sentinel != "" || a.AcceptsNames() {
 		auth.NoAuthUser, auth.OpenToRest = "", false
 		var err error
 		if a, err = r.newAuthenticator(&auth); err != nil {
 			return err
 		}
+		a.RequireSecrets() // monitoring shows the names of users
 		if r.opts.Operator.On() {
 			a.UseJWTs(r.operator.Directory, "") // no default_sentinel
 		}
@@ -62,6 +64,8 @@ func (d *dashboardLogin) policy(r *http.Request) (dashboard.LoginPolicy, error) 
 	at, err := netip.ParseAddrPort(r.RemoteAddr)
 	local := err == nil && at.Addr().Unmap().IsLoopback()
 	switch {
+	case opts.Dashboard == config.DashboardNoLogin:
+		return login, errors.New("logins are turned off on this server, whose configuration has dashboard: no_login")
 	case !d.serving():
 		return login, errors.New("the server is about to shut down")
 	case opts.Auth.VerifyAndMap || opts.TLS != nil && (opts.TLS.Verify || opts.TLS.VerifyAndMap):

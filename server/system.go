@@ -15,6 +15,7 @@ import (
 	"dunlin/internal/core/account"
 	"dunlin/internal/core/history"
 	"dunlin/internal/engine/ocsp"
+	"dunlin/internal/ops/config"
 	"dunlin/internal/ops/dashboard"
 	"dunlin/internal/ops/metrics"
 	"dunlin/internal/ops/monitor"
@@ -35,7 +36,7 @@ func (s *Server) initPages(opts *Options) {
 	name := src.SystemAccount()
 	pages := monitor.Config{
 		Source: src, BasePath: opts.HTTPBasePath, Logger: s.log,
-		Metrics: metrics.Handler(metrics.Config{Source: src, Logger: s.log}),
+		Metrics: metrics.Handler(metrics.Config{Source: src, Logger: s.log}), NoDashboard: opts.Dashboard == config.DashboardOff,
 	}
 	if name != "" { // servers use it to send requests to each other
 		pages.Cluster = dashboard.New(dashboard.Config{

@@ -126,6 +126,8 @@ type Authenticator struct {
 	noAuthName    string
 	proxyRequired bool
 	plaintext     bool
+	bareNames     bool // some user has neither a password nor an nkey
+	secretsOnly   bool // see RequireSecrets
 	callout       *Callout
 	service       Service
 	issuers       bool // of OpenID Connect
@@ -154,6 +156,12 @@ func (a *Authenticator) HasDefault() bool { return a.noAuth != nil }
 // PlaintextPasswords reports whether the configuration contains a password or token in clear text, which is worth a
 // warning at startup.
 func (a *Authenticator) PlaintextPasswords() bool { return a.plaintext }
+
+// AcceptsNames reports whether some user has no password, and can log in by its name alone.
+func (a *Authenticator) AcceptsNames() bool { return a.bareNames }
+
+// RequireSecrets makes a refuse the users that have no password. It is called before a is used.
+func (a *Authenticator) RequireSecrets() { a.secretsOnly = true }
 
 // Authenticate decides who req is. The error is a *Refusal. It may wait for a bcrypt check, and gives up with
 // ErrTimeout when ctx ends: ctx should end with the authentication timeout, and with the connection.
@@ -352,6 +360,8 @@ func (a *Authenticator) admit(ctx context.Context, req *Request, u *user, proxy 
 		return nil, errAsk
 	case !ok || !known:
 		return nil, refuse(ErrAuthorization, claimed(req), "wrong user, password or token")
+	case a.secretsOnly && !u.secret.set:
+		return nil, refuse(ErrAuthorization, u.who(), "the user has no password, and a name alone is not enough at this port")
 	}
 	return u.as(by, u.secret.print), nil
 }

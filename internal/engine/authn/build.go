@@ -159,6 +159,7 @@ func (b *builder) build(u *User) *user {
 	if u.Nkey == "" {
 		e.id.proof = s.print
 		b.a.plaintext = b.a.plaintext || s.plain()
+		b.a.bareNames = b.a.bareNames || !s.set
 	}
 	for _, t := range u.ConnectionTypes {
 		t = strings.ToUpper(t)

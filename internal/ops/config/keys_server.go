@@ -62,6 +62,7 @@ var monitorKeys = []*key{
 	{name: "https", takes: tHostPort | tInt, doc: "Address and port of the monitoring pages over TLS, with the certificate of the tls block.", set: setOpt(func(_ *reader, o *Options, v *conflang.Value) { setHostPort(v, &o.HTTPHost, &o.HTTPSPort) })},
 	{name: "https_port", takes: tInt, doc: "Port of the monitoring pages over TLS.", bind: opt(func(o *Options) any { return &o.HTTPSPort })},
 	{name: "http_base_path", takes: tStr, doc: "Path in front of every monitoring page.", bind: opt(func(o *Options) any { return &o.HTTPBasePath })},
+	{name: "dashboard", takes: tBool | tStr, words: dashboardModes, def: "on", doc: "The dashboard at /ui/: no_login shows it without letting anybody log in, and off removes it. A key of Dunlin's own.", bind: opt(func(o *Options) any { return &o.Dashboard }), set: setOpt(setDashboard)},
 	{name: "anonymous_dashboard", takes: tBool, def: "false", doc: "Let browsers on the machine of the server log in to the dashboard without credentials, where clients need none. Not behind a proxy.", bind: opt(func(o *Options) any { return &o.AnonymousDashboard })},
 	{name: "prof_port", takes: tInt, doc: "Port of the Go profiler; 0 is off.", bind: opt(func(o *Options) any { return &o.ProfPort })},
 	{name: "prof_block_rate", takes: tInt, def: "0", reload: true, doc: "Sampling of blocking events for the profiler, in nanoseconds blocked for each sample.", bind: opt(func(o *Options) any { return &o.ProfBlockRate })},

@@ -125,6 +125,8 @@ type Options struct {
 	HTTPPort     int
 	HTTPSPort    int // instead of HTTPPort; the certificate is that of TLS
 	HTTPBasePath string
+	// Dashboard is "on" (or empty), "no_login" for pages on which nobody can log in, or "off".
+	Dashboard string
 	// AnonymousDashboard lets browsers on this machine log in to the dashboard without credentials, where clients need none.
 	AnonymousDashboard bool
 	ProfPort           int // of the Go profiler, on Host

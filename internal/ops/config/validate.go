@@ -21,6 +21,7 @@ func (o *Options) Validate() error {
 		return &Problems{List: v.list}
 	}
 	v.ports()
+	v.dashboard()
 	v.limits()
 	v.streams()
 	v.users()

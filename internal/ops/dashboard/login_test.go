@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -96,6 +98,79 @@ func TestNoAuthUserIsForThisMachine(t *testing.T) {
 		t.Fatalf("from elsewhere with a login: %v", err)
 	}
 	far.Close()
+}
+
+// TestNameAloneIsNoLogin: monitoring shows the names of users, so a page has to prove a secret.
+func TestNameAloneIsNoLogin(t *testing.T) {
+	users := []*server.User{{Name: "guest"}, {Name: "ada", Password: "secret"}}
+	for name, auth := range map[string]server.Auth{
+		"no_auth_user":              {NoAuthUser: "guest", Users: users},
+		"a user without a password": {Users: users},
+		"the single user":           {Username: "guest"},
+	} {
+		s := servertest.Run(t, &server.Options{HTTPPort: -1, Auth: auth})
+		testkit.Must[*nats.Conn](t)(nats.Connect(s.ClientURL(), nats.UserInfo("guest", ""))).Close()
+		if nc, err := throughPage(s, nats.UserInfo("guest", "")); !errors.Is(err, nats.ErrAuthorization) {
+			nc.Close()
+			t.Errorf("%s logs in by its name: %v", name, err)
+		}
+		if auth.Users != nil {
+			testkit.Must[*nats.Conn](t)(throughPage(s, nats.UserInfo("ada", "secret"))).Close()
+		}
+	}
+}
+
+// TestDashboardKey: the key removes the logins or all pages, and a reload cannot change it.
+func TestDashboardKey(t *testing.T) {
+	read := func(text string) (*server.Options, error) {
+		file := filepath.Join(t.TempDir(), "server.conf")
+		if err := os.WriteFile(file, []byte("authorization { user: ada, password: secret }\n"+text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		o, err := server.LoadOptions(file)
+		if err == nil {
+			o.HTTPHost, o.HTTPPort = "127.0.0.1", -1
+		}
+		return o, err
+	}
+	for value, want := range map[string]string{"on": "200 200 200 200", "no_login": "200 200 403 200", "off": "404 404 404 200", `"off"`: "404 404 404 200"} {
+		o := testkit.Must[*server.Options](t)(read("dashboard: " + value))
+		s := testkit.Start(t, o)
+		get := func(path string) (status, body string) {
+			answer := testkit.Must[*http.Response](t)(http.Get("http://" + s.MonitorAddr().String() + path))
+			defer answer.Body.Close()
+			return answer.Status[:3], string(testkit.Must[[]byte](t)(io.ReadAll(answer.Body)))
+		}
+		var got []string
+		for _, path := range []string{"/ui/", "/ui/data/map", "/ui/nats", "/auditz"} {
+			status, _ := get(path)
+			got = append(got, status)
+		}
+		if strings.Join(got, " ") != want {
+			t.Errorf("dashboard: %s gives %s, expected %s", value, got, want)
+		}
+		if _, index := get("/"); strings.Contains(index, "ui/") != (got[0] == "200") {
+			t.Errorf("dashboard: %s has the wrong links in the index:\n%s", value, index)
+		}
+		nc, err := throughPage(s.Server, nats.UserInfo("ada", "secret"))
+		nc.Close()
+		if (err == nil) != (value == "on") {
+			t.Errorf("dashboard: %s, a login: %v", value, err)
+		}
+		err = s.ReloadOptions(testkit.Local(testkit.Must[*server.Options](t)(read(""))))
+		if (err == nil) != (value == "on") {
+			t.Errorf("dashboard: %s, a reload without the key: %v", value, err)
+		}
+	}
+	for _, text := range []string{"dashboard: sometimes", "dashboard: off, anonymous_dashboard: true"} {
+		o, err := read(text)
+		if err == nil {
+			_, err = server.New(o)
+		}
+		if err == nil || !strings.Contains(err.Error(), "dashboard") {
+			t.Errorf("%s: %v", text, err)
+		}
+	}
 }
 
 // TestSentinelIsNotForPages: default_sentinel accepts clients without credentials, but not on the monitoring port.

@@ -31,6 +31,8 @@ type Config struct {
 	Metrics http.Handler
 	// Cluster serves /auditz and everything below /ui/, which cover all servers; nil means there is none.
 	Cluster http.Handler
+	// NoDashboard leaves out everything below /ui/.
+	NoDashboard bool
 	Logger  *slog.Logger
 }
 
@@ -83,8 +85,10 @@ func New(c Config) *Handler {
 		h.routes[h.base+"/metrics"] = c.Metrics
 	}
 	if c.Cluster != nil {
+		h.routes[h.base+"/auditz"] = http.StripPrefix(h.base, c.Cluster)
+	}
+	if c.Cluster != nil && !c.NoDashboard {
 		h.pages = http.StripPrefix(h.base, c.Cluster)
-		h.routes[h.base+"/auditz"] = h.pages
 		h.routes[h.base+"/ui"] = http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Set("Location", "ui/") // relative, because a proxy may add its own path
 			w.WriteHeader(http.StatusMovedPermanently)

@@ -49,6 +49,9 @@ func indexLinks(c *Config) []linkGroup {
 			{"ui/", "Dashboard", "All servers, connections and streams at a glance", nil},
 			{"auditz", "Audit", "What is wrong on any server, and what to do, as JSON", nil},
 		}})
+		if c.NoDashboard {
+			all[0].Links = all[0].Links[1:]
+		}
 	}
 	return append(all,
 		server,
