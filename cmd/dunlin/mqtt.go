@@ -16,12 +16,13 @@ var mqttCommand = subcommand{
 	about: `"sessions" lists the persistent sessions of an account. "remove" ends one, and disconnects its client.
 `,
 	flags: []section{{"Flags", append([]flagHelp{
-		{"--user", "<name>", "MQTT user that the session to remove belongs to (default: none)"},
+		{"--user", "<name>", "User of the session to remove, as \"sessions\" lists it (default: none)"},
 		{"--json", "", "Print JSON instead of text"},
 	}, loginHelp...)}},
 	json: []flagHelp{
 		{"[].client", "", "Client id"},
-		{"[].user", "", "User who owns the session"},
+		{"[].user", "", "User name under which the session is stored"},
+		{"[].owner", "", "Identity that it belongs to; missing if an earlier version stored it last"},
 		{"[].connected", "", "Whether the client is connected"},
 		{"[].left", "", "When it disconnected"},
 		{"[].expires", "", "When the session ends unless the client reconnects"},

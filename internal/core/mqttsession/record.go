@@ -14,7 +14,8 @@ const RecordFormat = 1
 type Record struct {
 	Format   int           `json:"format"`
 	Client   string        `json:"client"`
-	User     string        `json:"user,omitempty"`
+	User     string        `json:"user,omitempty"`  // the name in its key
+	Owner    Owner         `json:"owner,omitempty"` // older servers neither write nor keep it
 	Filters  []Filter      `json:"filters,omitempty"`
 	Away     bool          `json:"away,omitempty"`     // the record was written when the client disconnected
 	From     uint64        `json:"from,omitempty"`     // the first message that was waiting at the disconnect, or 0

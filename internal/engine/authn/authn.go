@@ -57,6 +57,8 @@ type Identity struct {
 	shown  *Identity      // the JWT that the client has presented to the service of its account
 	claims map[string]any // of the token, for byIssuer
 	madeUp bool           // see builder.noAuth; its name differs in each Authenticator
+
+	unnamed string // the Principal, if the service has returned no name
 }
 
 // IsDefault reports whether the connection has presented no credentials, and is the no_auth_user.

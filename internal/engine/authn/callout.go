@@ -161,6 +161,9 @@ func (a *Authenticator) bySignedService(ctx context.Context, shown *Identity, re
 		return nil, err
 	}
 	id.shown = shown
+	if id.unnamed != "" && shown.Signed.Text != a.sentinel { // the JWT may be all that the service has looked at
+		id.unnamed = "callout-jwt:" + shown.User + "#" + req.User
+	}
 	return a.guard(id, acc.Subject)
 }
 
@@ -187,7 +190,7 @@ func admitAnswer(u *claims.User, text string, acc *claims.Account, req *Request,
 	}
 	id.by, id.Nkey = byService, ""
 	if id.User = u.Name; u.Name == "" {
-		id.User = req.User
+		id.User, id.unnamed = req.User, "callout:"+req.User
 	}
 	return id, nil
 }
@@ -282,6 +285,7 @@ func (a *Authenticator) renewSignedAnswer(old *Identity, req *Request) (*Identit
 	now, err := a.renewJWT(old, acc, req, from.Subject)
 	if err == nil && now != old {
 		now.by, now.Nkey, now.User, now.shown = byService, "", old.User, old.shown
+		now.unnamed = old.unnamed
 	}
 	return now, err
 }

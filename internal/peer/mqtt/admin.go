@@ -54,7 +54,7 @@ func (a *accountState) handleList(request []byte) *sysapi.MQTTSessions {
 }
 
 func (a *accountState) describeSession(r *mqttsession.Record) sysapi.MQTTSession {
-	s := sysapi.MQTTSession{Client: r.Client, User: r.User, Filters: []sysapi.MQTTFilter{}}
+	s := sysapi.MQTTSession{Client: r.Client, User: r.User, Owner: string(r.Owner), Filters: []sysapi.MQTTFilter{}}
 	s.Connected = a.isConnected(mqttsession.Key(r.User, r.Client))
 	if !s.Connected && r.Away {
 		left := time.Unix(r.Left, 0).UTC()

@@ -36,7 +36,7 @@ type conn struct {
 
 	// Set by CONNECT.
 	version  byte
-	id, user string
+	id, user string // as the client gives them; session.owner is who it has proved to be
 	will     *mqttwire.Message
 	window   int           // how many unacknowledged messages the client accepts
 	acct     *accountState // nil if the account has no streams, which leaves only QoS 0

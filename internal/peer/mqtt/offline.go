@@ -61,7 +61,7 @@ func (a *accountState) addOffline(key string, r *mqttsession.Record, from, unsea
 		o.expires = time.Unix(r.Left+int64(r.Expiry), 0)
 	}
 	for _, f := range r.Filters {
-		s, _, code := parseFilter([]byte(f.Text))
+		s, code := parseFilter([]byte(f.Text))
 		if code == mqttwire.CodeFilterInvalid || f.QoS == 0 {
 			continue
 		}

@@ -18,7 +18,8 @@ const neverExpires = math.MaxUint32
 type session struct {
 	conn *conn
 	mqttsession.Saves
-	key        string
+	owner      mqttsession.Owner
+	user, key  string // the name under which the session is stored, and the key that follows from it
 	expiry     uint32 // in seconds after the disconnect
 	persistent bool   // the session outlives the connection
 	recorded   bool   // the stream may have a record of the session
@@ -44,12 +45,14 @@ func (s *session) open(h *mqttwire.Hello) (r *mqttsession.Record, err error) {
 		return nil, nil
 	}
 	if err == nil {
-		c.acct, c.cid, s.key = acct, fmt.Sprint(c.client.ID()), mqttsession.Key(c.user, c.id)
+		c.acct, c.cid = acct, fmt.Sprint(c.client.ID())
+		s.owner = mqttsession.Owner(c.client.Identity().Principal())
+		s.user, s.key = s.owner.Name(), s.owner.Key(c.id)
 		s.claim = claim{conn: c, done: make(chan struct{})}
-		err = s.claim.acquire(ctx)
+		err = s.claim.acquire(ctx, s.key)
 	}
 	if err == nil {
-		r, err = s.loadRecord(ctx, h.Clean)
+		r, err = s.load(ctx, h.Clean)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", errUnavailable, err)
@@ -57,12 +60,18 @@ func (s *session) open(h *mqttwire.Hello) (r *mqttsession.Record, err error) {
 	return r, nil
 }
 
-// loadRecord returns the record to resume from, or nil. With clean, it deletes the record instead.
+// loadRecord is load for the session's current key.
 func (s *session) loadRecord(ctx context.Context, clean bool) (*mqttsession.Record, error) {
 	c := s.conn
 	r, err := c.acct.findRecord(ctx, s.key)
 	if err != nil && !clean {
 		return nil, err
+	}
+	if r != nil && r.Owner != "" && r.Owner != s.owner {
+		if err := c.acct.returnToOwner(ctx, r); err != nil {
+			return nil, err
+		}
+		clean = true
 	}
 	unstored := c.acct.replaceFinal(s.key, nil) // this connection will store a newer record
 	if clean {
@@ -117,7 +126,7 @@ func (s *session) resume(r *mqttsession.Record) {
 func (s *session) snapshot(owned []mqttsession.OwnedFlight) *mqttsession.Record {
 	c := s.conn
 	r := &mqttsession.Record{
-		Format: mqttsession.RecordFormat, Client: c.id, User: c.user,
+		Format: mqttsession.RecordFormat, Client: c.id, User: s.user, Owner: s.owner,
 		Floor: c.log.Floor, Flights: c.log.Flights, Own: owned, Retained: c.retained.Replays,
 	}
 	for sub := range c.subs.all {
@@ -204,9 +213,7 @@ func (s *session) end() {
 	c.groups.Acks = nil // the response to an earlier save must not send them; they belong to the final record
 	c.queue.Unlock()
 	if ended {
-		if err := c.acct.storeFinal(s.key, &finalRecord{header: ttlHeader(1), acks: acks}); err != nil {
-			c.logError("MQTT client %q: its session has ended and is not removed yet; trying again: %v", err)
-		}
+		s.delete(s.key, acks)
 	}
 	if !s.persistent || c.version == 0 {
 		return
@@ -225,4 +232,11 @@ func (s *session) end() {
 	}
 	c.acct.addOffline(s.key, r, r.From, 0)
 	c.acct.account.Tell(false)
+}
+
+// delete removes the record under key, and then sends acks to the consumers of groups.
+func (s *session) delete(key string, acks []string) {
+	if err := s.conn.acct.storeFinal(key, &finalRecord{header: ttlHeader(1), acks: acks}); err != nil {
+		s.conn.logError("MQTT client %q: its session has ended and is not removed yet; trying again: %v", err)
+	}
 }

@@ -15,6 +15,7 @@ import (
 type subscription struct {
 	mqttwire.Filter
 	subj            string // the filter as a NATS subject
+	group           []byte // the queue group, if the subscription is shared
 	id              uint32 // the MQTT 5 subscription identifier
 	parent          bool   // the filter also matches the level above its wildcard, as a/# matches a
 	leadingWildcard bool
@@ -66,22 +67,25 @@ func (s *subscription) appendSubjects(list []string, prefix string) []string {
 	return list
 }
 
-// parseFilter returns the subscription for a filter, its group's name if it is shared, and any code of refusal.
-func parseFilter(text []byte) (s subscription, group []byte, code byte) {
+// parseFilter returns the subscription for a filter, and any code of refusal.
+func parseFilter(text []byte) (s subscription, code byte) {
 	group, rest, err := mqttwire.Share(text)
 	if err != nil {
-		return s, nil, mqttwire.CodeFilterInvalid
+		return s, mqttwire.CodeFilterInvalid
 	}
 	subj, parent, err := mqttwire.AppendFilter(nil, rest)
 	if err != nil {
-		return s, nil, mqttwire.CodeFilterInvalid
+		return s, mqttwire.CodeFilterInvalid
 	}
 	if isReserved(rest) {
 		code = mqttwire.CodeNotAuthorized
 	}
 	s.subj, s.parent, s.shared = string(subj), parent, group != nil
 	s.leadingWildcard = subj[0] == '*' || subj[0] == '>'
-	return s, group, code
+	if s.shared { // spaces are escaped as in subjects; between servers, one would end the name and break the route
+		s.group = bytes.ReplaceAll(group, []byte(" "), []byte("/_"))
+	}
+	return s, code
 }
 
 // subscriptions is a client's table of filters. Only the reader changes it, and holds the lock for list and logged.
@@ -178,7 +182,7 @@ func (t *subscriptions) handleSubscribe(p mqttwire.Packet) error {
 // addFilter adds or replaces a subscription, and returns its code for the SUBACK.
 func (t *subscriptions) addFilter(f *mqttwire.Filter, id uint32) byte {
 	c := t.conn
-	s, group, code := parseFilter(f.Text)
+	s, code := parseFilter(f.Text)
 	if code != mqttwire.CodeSuccess {
 		return code
 	}
@@ -202,8 +206,7 @@ func (t *subscriptions) addFilter(f *mqttwire.Filter, id uint32) byte {
 	t.setIndex(at, &s)
 	refusal := ""
 	if !known {
-		// Spaces are escaped as in subjects. Between servers, one would end the group's name and break the route.
-		refusal = t.subscribeNATS(at, "", bytes.ReplaceAll(group, []byte(" "), []byte("/_")), nil)
+		refusal = t.subscribeNATS(at, "", s.group, nil)
 	}
 	if refusal == "" && s.QoS > 0 && !hadQoS {
 		refusal = t.subscribeNATS(at, republishPrefix, nil, []byte{storedMark})

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"dunlin/internal/core/sublist"
 	"dunlin/internal/proto/sysapi"
@@ -14,24 +15,28 @@ import (
 const takeoverTries = 10
 
 // claim makes a connection the only one of its session in the cluster. It subscribes to takeoverPrefix and the
-// session's key, where other servers ask for the session.
+// session's key, where other servers ask for the session. An inherited session has a second key; see session.inherit.
 type claim struct {
 	conn *conn
-	sub  *sublist.Sub  // nil outside a cluster
-	done chan struct{} // closed when another connection may have the session
+	keys []string
+	subs []*sublist.Sub // none outside a cluster
+	done chan struct{}  // closed when another connection may have the session
 
 	// Guarded by accountState.mu.
 	waiting  []string // reply subjects of the servers that have asked
 	released bool     // further requests are answered at once
 }
 
-// acquire closes any other connection of the session, and returns when that connection has stored the session.
-func (cl *claim) acquire(ctx context.Context) error {
-	c, a, key := cl.conn, cl.conn.acct, cl.conn.session.key
+// acquire closes any other connection that holds key, and returns when that connection has stored the session.
+func (cl *claim) acquire(ctx context.Context, key string) error {
+	c, a := cl.conn, cl.conn.acct
+	cl.keys = append(cl.keys, key)
 	a.mu.Lock()
 	old := a.online[key]
 	a.online[key] = c
-	a.conns.Insert(c)
+	if len(cl.keys) == 1 {
+		a.conns.Insert(c)
+	}
 	a.wills.cancel(key)
 	a.mu.Unlock()
 	if old != nil {
@@ -41,10 +46,13 @@ func (cl *claim) acquire(ctx context.Context) error {
 	}
 	err := a.evictRemote(ctx, key)
 	if err == nil && a.clustered() {
-		cl.sub = a.subscribe(cl, takeoverPrefix+key)
+		cl.subs = append(cl.subs, a.subscribe(cl, takeoverPrefix+key))
 	}
 	return err
 }
+
+// holds reports whether key has been acquired. Only the reader may call it.
+func (cl *claim) holds(key string) bool { return slices.Contains(cl.keys, key) }
 
 // evict closes the connection and waits until the claim is released.
 func (cl *claim) evict(ctx context.Context, reason sysapi.CloseReason) error {
@@ -99,13 +107,17 @@ func (cl *claim) release() {
 	counts := c.snapshotCounts()
 	a.mu.Lock()
 	a.closedCounts.add(&counts)
-	if a.online[c.session.key] == c {
-		delete(a.online, c.session.key)
+	for _, key := range cl.keys {
+		if a.online[key] == c {
+			delete(a.online, key)
+		}
 	}
 	a.conns.Remove(c)
 	a.mu.Unlock()
 	close(cl.done)
-	a.unsubscribe(cl.sub)
+	for _, sub := range cl.subs {
+		a.unsubscribe(sub)
+	}
 	a.mu.Lock()
 	waiting := cl.waiting
 	cl.waiting, cl.released = nil, true

@@ -24,6 +24,7 @@ type MQTTSessions struct {
 type MQTTSession struct {
 	Client    string       `json:"client"`
 	User      string       `json:"user,omitempty"`
+	Owner     string       `json:"owner,omitempty"` // who may resume it; empty if an earlier version has stored it
 	Connected bool         `json:"connected"`
 	Left      *time.Time   `json:"left,omitempty"`    // when the client went
 	Expires   *time.Time   `json:"expires,omitempty"` // when the session ends if it does not come back
