@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"log/slog"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"strconv"
@@ -69,10 +70,11 @@ func (sv *Service) AddAccount(acc *account.Account) *accountState {
 // Close closes all connections and waits until their sessions are stored.
 func (sv *Service) Close() {
 	sv.mu.Lock()
-	defer sv.mu.Unlock()
+	accounts := slices.Collect(maps.Values(sv.accounts))
+	sv.mu.Unlock()
 	ctx, cancel := context.WithTimeout(context.Background(), requestTimeout) // the server's context is done already
 	defer cancel()
-	for _, a := range sv.accounts {
+	for _, a := range accounts {
 		list := slices.Collect(a.conns.All)
 		for _, c := range list {
 			c.client.Close(sysapi.ServerShutdown)
@@ -92,7 +94,7 @@ type accountState struct {
 	reader  *local.Client // for reads, so that they do not wait until the publishes of client are stored
 	prefix  string        // of reply subjects
 
-	prepareMu   sync.Mutex
+	prepareMu   task.LongMutex
 	prepared    atomic.Bool // the streams exist
 	sharedStore atomic.Bool // other servers store sessions too
 

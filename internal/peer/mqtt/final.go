@@ -4,15 +4,15 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"sync"
 
+	"dunlin/internal/base/task"
 	"dunlin/internal/core/mqttsession"
 )
 
 // finalRecord is the record that a connection leaves behind. The account keeps it until it is stored, since the stream
 // may have no leader. An empty body with a TTL deletes the session.
 type finalRecord struct {
-	mu           sync.Mutex // held while the record is being stored
+	mu           task.LongMutex // held while the record is being stored
 	header, body []byte
 	acks         []string // sent to the consumers of groups once the record is stored
 }

@@ -5,8 +5,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 
+	"dunlin/internal/core/sublist"
 	"dunlin/internal/proto/jsapi"
 )
 
@@ -70,6 +73,9 @@ func (a *accountState) prepareStreams(ctx context.Context) error {
 	if a.prepared.Load() {
 		return nil
 	}
+	if !a.hasAPI() {
+		return errNoStreams
+	}
 	replicas := a.service.options.Replicas
 	if replicas == 0 && a.clustered() {
 		replicas = 3
@@ -90,6 +96,17 @@ func (a *accountState) prepareStreams(ctx context.Context) error {
 	a.prepared.Store(true)
 	a.service.group.Go("mqtt-cleaner", a.cleaner.run)
 	return nil
+}
+
+// hasAPI reports whether a server answers the JetStream API, as opposed to a client that watches it with a wildcard.
+func (a *accountState) hasAPI() bool {
+	if a.account.Subs.Below([]byte("$JS.API"), func(*sublist.Sub) bool { return true }) {
+		return true
+	}
+	var r sublist.Result
+	a.account.Subs.Match([]byte(apiPrefix+"STREAM.CREATE."+messagesStream), &r)
+	subs := slices.Concat(r.Plain, r.Peers, r.Beyond, r.Edges)
+	return len(r.Across)+len(r.Groups) > 0 || slices.ContainsFunc(subs, func(s *sublist.Sub) bool { return strings.HasPrefix(s.Subject(), apiPrefix) })
 }
 
 // createStream creates a stream. An existing stream keeps its configuration, which an operator may have changed.

@@ -77,9 +77,10 @@ func (a *accountState) evictRemote(ctx context.Context, key string) error {
 	return nil
 }
 
-// connectedElsewhere reports whether a server of the cluster has a claim on the session.
+// connectedElsewhere reports whether a server of the cluster has a claim on the session. A client that watches all
+// subjects with a wildcard has none.
 func (a *accountState) connectedElsewhere(key string) bool {
-	return a.clustered() && a.client.Wanted(takeoverPrefix+key)
+	return a.clustered() && a.account.Subs.HasLiteral(takeoverPrefix+key, "")
 }
 
 // Deliver implements sublist.Sink. It closes the connection; the requester is answered once the session is stored.
