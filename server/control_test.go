@@ -152,9 +152,12 @@ var waysToPublish = map[string]func(u *controlUser, to string){
 	"republish": func(u *controlUser, to string) {
 		u.count++
 		name := fmt.Sprint("R", u.count)
-		u.request("$JS.API.STREAM.CREATE."+name, fmt.Sprintf(`{"name":%q,"storage":"memory","placement":{"tags":["home"]},"republish":{"src":%[1]q,"dest":%q}}`, name, to))
+		// The destination is part of the message's subject, so it cannot be refused in advance.
+		u.request("$JS.API.STREAM.CREATE."+name, fmt.Sprintf(
+			`{"name":%q,"subjects":["%[1]s.>"],"storage":"memory","placement":{"tags":["home"]},"subject_transform":{"src":"%[1]s.>","dest":">"},"republish":{"src":%[2]q,"dest":%[3]q}}`,
+			name, "*"+to[strings.IndexByte(to, '.'):], "$1"+to[strings.IndexByte(to, '.'):]))
 		testkit.Eventually(u.t, "the stream's interest has arrived", func() bool {
-			_, err := u.nc.Request(name, nil, testkit.Patience)
+			_, err := u.nc.Request(name+"."+to, nil, testkit.Patience)
 			return err == nil
 		})
 	},

@@ -72,6 +72,7 @@ type Account struct {
 	streams  atomic.Pointer[jsapi.AccountLimits]
 	title    atomic.Pointer[string]
 	standby  atomic.Pointer[Standby]
+	Stored   StoredSubjects
 	sharing  sharing
 	watches  watches
 	answers  atomic.Pointer[Answers]

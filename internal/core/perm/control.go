@@ -34,6 +34,12 @@ func isJetStreamControl(rest []byte) bool {
 	return hasPrefix(rest, "API.") && !hasPrefix(rest, "API.$KV.") && !hasPrefix(rest, "API.$OBJ.")
 }
 
+// IsCall is IsControl without the subjects that servers use as reply subjects: those for acknowledgements, for flow
+// control, and for the way back through a gateway.
+func IsCall(subj []byte) bool {
+	return hasPrefix(subj, "$") && IsControl(subj) && !hasPrefix(subj, "$JS.ACK.") && !IsFlowControl(subj) && !hasPrefix(subj, "$GR.")
+}
+
 // IsFlowControl reports whether subj is the reply subject of a consumer's flow control request.
 func IsFlowControl(subj []byte) bool { return hasPrefix(subj, "$JS.FC.") }
 

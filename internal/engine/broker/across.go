@@ -92,11 +92,11 @@ func (p *Publisher) into(acc *account.Account) *crossing {
 	if at < 0 {
 		at = len(p.across)
 		pub := New(acc, p.next())
-		pub.crossings, pub.Origin = p.crossings+1, p.Origin
+		pub.crossings, pub.Origin, pub.from = p.crossings+1, p.Origin, p
 		p.across = append(p.across, &crossing{pub: pub})
 	}
 	c := p.across[at]
-	c.pub.Now, c.pub.foreign = p.Now, p.foreign || acc != p.account
+	c.pub.Now = p.Now
 	return c
 }
 
@@ -211,7 +211,9 @@ func (p *Publisher) goOn(c *crossing, header, payload []byte, traced bool) int {
 	if _, wanted := other.Remap(&m, p.Cluster); !wanted || t != nil && !t.enter(p, c, &m) {
 		return 0
 	}
-	other.CheckDestinations(&m)
+	if other.asked && !other.Check(&m, m.Subject) {
+		return 0
+	}
 	hit := other.Lookup(m.Subject)
 	if p.to != nil {
 		other.SetAddress(m.Subject)

@@ -6,7 +6,8 @@ import (
 )
 
 // Users choose many of the subjects that the server publishes to: reply subjects, deliver subjects, dead letters,
-// republish and trace destinations. No permissions apply to those messages, so none of them may reach a control subject
+// republish and trace destinations. The user's rights are checked when a destination is chosen (destinations.go), but
+// mappings, imports and older configurations can lead anywhere. So none of these messages may reach a control subject
 // (perm.IsControl). The publishing server enforces this, because on another server they look like a client's messages.
 
 // nobody is the match of a subject that the publisher may not reach. It is never written.

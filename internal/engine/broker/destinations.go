@@ -1,50 +1,177 @@
 package broker
 
 import (
+	"bytes"
+	"strings"
+
+	"dunlin/internal/core/perm"
 	"dunlin/internal/proto/jsapi"
 	"dunlin/internal/proto/wire"
 )
 
-// Sender is a publisher with permissions: a client, or the other end of a leaf node connection.
-type Sender interface {
-	// MayPublish reports whether it may publish to subj in its own account.
-	MayPublish(subj []byte) bool
+// A user chooses destinations for the server in three places: the body of an API request, a header, and the reply
+// subject of a request that the server answers. Only the server where a message enters knows the user, and another one
+// may act on it. So the first one checks every destination, and adds a mark (marks.go) for those that it does not grant.
+
+// Check applies the sender's rights to the destinations in m, and may replace its header. m has been mapped, and came is
+// its subject before that. The result is false if m must not be published, because of its reply subject.
+func (p *Publisher) Check(m *wire.Msg, came []byte) bool {
+	return m.Header == 0 && !mayWait(m) && (len(m.Reply) == 0 || m.Reply[0] != '$') || p.check(m, came)
 }
 
-// CheckDestinations marks an API request that names destinations which its sender may not publish to (jsapi.HdrDenied).
-// Only the server where a request enters knows the sender, and another one may execute it. m has been mapped. The result
-// is whether m is such a request at all, marked or not: the next message to its subject has to be checked too.
-func (p *Publisher) CheckDestinations(m *wire.Msg) bool {
-	return len(m.Subject) > 0 && m.Subject[0] == '$' && p.checkDestinations(m)
-}
+// MayNameDestinations reports whether a message like m, without a reply subject and with other content, needs a Check.
+func MayNameDestinations(m *wire.Msg) bool { return m.Header > 0 || jsapi.Configures(m.Subject) }
 
-func (p *Publisher) checkDestinations(m *wire.Msg) bool {
-	if !jsapi.Configures(m.Subject) {
+func (p *Publisher) check(m *wire.Msg, came []byte) bool {
+	r := p.rightsOfSender()
+	limited := r.limited()
+	if len(m.Reply) > 0 && !p.checkReply(r, m, limited) {
 		return false
 	}
-	for _, d := range jsapi.Destinations(string(m.Subject), m.Body[m.Header:]) {
-		if !p.senderMayPublish([]byte(d.Subject)) {
-			m.Compose(nil, m.Subject, m.Reply, jsapi.Deny(m.Body[:m.Header], d.Setting), m.Body[m.Header:])
-			m.Copied = true
+	if !limited {
+		return true
+	}
+	if m.Header > 0 {
+		// A consumer's message is a copy of a stored one, which a mirror must get as it is.
+		if header, changed := r.checkHeader(m.Body[:m.Header], !bytes.HasPrefix(m.Reply, []byte(ackPrefix))); changed {
+			replaceHeader(nil, m, header)
 		}
+	}
+	if p.MayControl && jsapi.Configures(m.Subject) {
+		r.checkRequest(m, came)
 	}
 	return true
 }
 
-// senderMayPublish reports whether the sender could publish to subj in the publisher's account.
-func (p *Publisher) senderMayPublish(subj []byte) bool {
-	if p.foreign {
-		return false
-	}
-	from, ok := p.Origin.(Sender)
+// checkRequest marks the destinations in the body of an API request.
+func (r *Rights) checkRequest(m *wire.Msg, came []byte) {
+	to, ok := jsapi.ParseAddress(string(m.Subject))
 	if !ok {
-		return true // the server itself, or one that has checked the request
+		return
 	}
-	if t := p.account.Mappings(); t != nil {
-		// Permissions apply to the mapped subject. The draw is fixed, so that every server gives the same result.
-		if mapped, ok := t.Map(nil, subj, 0, ""); ok && len(mapped) > 0 {
-			subj = mapped
+	api := jsapi.Prefix(to.Domain)
+	if own, same := strings.CutSuffix(string(came), string(m.Subject[len(api):])); same && r.remote {
+		api = own
+	}
+	fields := r.appendMarks(nil, jsapi.Destinations(to.Call, api, m.Body[m.Header:]))
+	if to.Call == jsapi.StreamRestore {
+		fields = r.appendLists(fields)
+	}
+	if len(fields) > 0 {
+		replaceHeader(nil, m, withFields(nil, m.Body[:m.Header], fields))
+	}
+}
+
+// replaceHeader makes m a copy with another header, in room if that is large enough. It returns the memory of the copy.
+func replaceHeader(room []byte, m *wire.Msg, header []byte) []byte {
+	room = m.Compose(room, m.Subject, m.Reply, header, m.Body[m.Header:])
+	m.Copied = true
+	return room
+}
+
+// markedKept is the most memory that a publisher keeps for the next request whose reply subject it marks.
+const markedKept = 1 << 10
+
+// CheckHeader returns header with the user's rights applied to the destinations in it, for messages that do not pass
+// through Publisher.Check. It returns header itself if nothing has to change.
+func (r *Rights) CheckHeader(header []byte) []byte {
+	if len(header) > 0 && r.limited() {
+		header, _ = r.checkHeader(header, true)
+	}
+	return header
+}
+
+// checkHeader turns off a trace to a denied subject and, if schedules is set, marks the denied subjects of a schedule.
+// It looks at every line, because a later server may repair a malformed header and then find more fields.
+func (r *Rights) checkHeader(header []byte, schedules bool) (checked []byte, changed bool) {
+	var target, source, scheduler, trace, defines bool
+	for rest := header; len(rest) > 0; {
+		var line []byte
+		line, rest, _ = bytes.Cut(rest, []byte{'\n'})
+		if len(line) < len(wire.TraceDest) || string(line[:6]) != "Nats-S" && string(line[:6]) != "Nats-T" {
+			continue
+		}
+		name, value, _ := bytes.Cut(line, []byte{':'})
+		if value = bytes.Trim(value, " \t\r"); len(value) == 0 {
+			continue
+		}
+		switch string(name) {
+		case wire.TraceDest:
+			trace = trace || string(value) != wire.TraceDisabled && !r.mayTrace(value)
+		case jsapi.HdrSchedule:
+			defines = true
+		case jsapi.HdrScheduleTarget:
+			target = target || !r.mayPublishAsIs(value)
+		case jsapi.HdrScheduleSource:
+			source = source || !r.mayPublishAsIs(value) && !r.mayReceive(value, nil)
+		case jsapi.HdrScheduler: // the schedule to cancel
+			scheduler = scheduler || !r.mayPublishAsIs(value)
 		}
 	}
-	return from.MayPublish(subj)
+	if trace {
+		header = wire.SetField(nil, header, wire.TraceDest, []byte(wire.TraceDisabled))
+	}
+	if !schedules {
+		return header, trace
+	}
+	var fields []byte
+	for i, refused := range [...]bool{defines && target, defines && source, scheduler} {
+		if refused {
+			fields = appendMark(fields, scheduleFields[i], denied)
+		}
+	}
+	if len(fields) == 0 {
+		return header, trace
+	}
+	return withFields(nil, header, fields), true
 }
+
+// scheduleFields are the header fields in which a schedule names other subjects of its stream.
+var scheduleFields = [...]string{jsapi.HdrScheduleTarget, jsapi.HdrScheduleSource, jsapi.HdrScheduler}
+
+// mayTrace reports whether the user may have a trace published to dest. A trace that has crossed an import goes back to
+// a reply subject that the server has chosen, and that cannot be guessed.
+func (r *Rights) mayTrace(dest []byte) bool {
+	if bytes.HasPrefix(dest, []byte("_R_.")) {
+		return true
+	}
+	return !jsapi.IsReserved(string(dest)) && r.mayPublish(dest)
+}
+
+// checkReply reports whether m may be published with its reply subject. A pull or a direct get makes the server publish
+// stored messages there, so the reply subject of a request to the server needs the same rights as a deliver subject.
+func (p *Publisher) checkReply(r *Rights, m *wire.Msg, limited bool) bool {
+	if p.from != nil { // the reply subject is the server's own, and leads to that of the first account
+		first := p.from
+		for first.from != nil {
+			first = first.from
+		}
+		reply := first.one[0].Reply
+		return !p.MayControl || jsapi.IsInbox(reply) || !perm.IsControl(m.Subject) || first.inboxes.judge(first.rightsOfSender(), reply, p.Now) != denied
+	}
+	if r.Sender != nil && perm.IsCall(m.Reply) {
+		return false // a subscriber's response would be a request, with that subscriber's permissions
+	}
+	if jsapi.IsInbox(m.Reply) || !p.MayControl || !perm.IsControl(m.Subject) {
+		return true
+	}
+	if m.Header > 0 && marked(m.Body[:m.Header], settingReply, unstored) && p.inboxes.stored(r, m.Reply, p.Now) {
+		return false
+	}
+	if !limited {
+		return true
+	}
+	a := p.inboxes.judge(r, m.Reply, p.Now)
+	if a == unstored {
+		var room [128]byte
+		if p.marked = replaceHeader(p.marked, m, withFields(room[:0], m.Body[:m.Header], replyMark)); cap(p.marked) > markedKept {
+			p.marked = nil
+		}
+	}
+	return a != denied
+}
+
+// settingReply is the name of the reply subject in a mark.
+const settingReply = "reply"
+
+var replyMark = appendMark(nil, settingReply, unstored)

@@ -45,12 +45,16 @@ type Publisher struct {
 	Own       sublist.Flusher
 	across    []*crossing // the accounts that messages went on to
 	crossings int         // accounts that lie behind
-	foreign   bool        // its messages come from another account
+	from      *Publisher  // in the account from which its messages come; nil if they come from Origin
 	asked     bool        // its message is a request that came by an import
 	answers   bool        // its message answers a request of this account
 	shared    Detail      // what that import shares of the requester
 	back      []byte
 	trace     *trace // of the message in one; nil, as a rule
+
+	rights  Rights // see rightsOfSender
+	marked  []byte // the last request whose reply subject got a mark
+	inboxes inboxes
 }
 
 // runMax bounds a run: 32 messages of 128 bytes are read and written within

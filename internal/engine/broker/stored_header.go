@@ -7,7 +7,7 @@ import (
 )
 
 // StoredHeader returns the part of a header that a stream stores. It drops the information about a client of another account,
-// and any status, which readers would misinterpret.
+// the marks of denied destinations, and any status, which readers would misinterpret.
 //
 // A header with Nats- fields gets its final empty line if it lacks one. Otherwise, a field that the state machine adds
 // after its checks would become part of the last value.
@@ -15,6 +15,9 @@ func StoredHeader(header []byte) []byte {
 	const version, end = "NATS/1.0", "\r\n"
 	if len(header) == 0 {
 		return nil
+	}
+	if _, _, _, ok := nextMark(header); ok {
+		header = refuseMarked(header)
 	}
 	rest, versioned := bytes.CutPrefix(header, []byte(version))
 	status := versioned && !bytes.HasPrefix(rest, []byte(end))

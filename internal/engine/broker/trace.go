@@ -86,10 +86,10 @@ func (p *Publisher) MayTrace(header []byte) bool {
 	return wire.Traced(header) || p.account.Tracing() != nil
 }
 
-// Trace begins to follow m if its header requests that, and reports whether m may be published at all. may reports
-// whether its sender may publish to the subject for traces; if it is nil, another server has already checked that. The
-// error is the reason why there will be no trace although one was requested.
-func (p *Publisher) Trace(m *wire.Msg, may func(dest string) bool) (goes bool, err error) {
+// Trace begins to follow m if its header requests that, and reports whether m may be published at all. If the sender may
+// not publish to the subject for traces, refuse is called with it, and m is not published. If refuse is nil, m is
+// published without a trace instead. The error is the reason why there will be no trace although one was requested.
+func (p *Publisher) Trace(m *wire.Msg, refuse func(dest string)) (goes bool, err error) {
 	if header := m.Body[:m.Header]; !wire.Traced(header) && !wire.HasTraceParent(header) {
 		return true, nil
 	}
@@ -107,7 +107,8 @@ func (p *Publisher) Trace(m *wire.Msg, may func(dest string) bool) (goes bool, e
 		disable(m)
 		return !t.only, fmt.Errorf("the header has the old field %s with %q", wire.TraceOriginAccount, v)
 	}
-	if t.dest == "" {
+	chosen := t.dest != "" // by the sender, and not by the account
+	if !chosen {
 		rule := p.account.Tracing()
 		if rule == nil {
 			return true, nil
@@ -122,8 +123,13 @@ func (p *Publisher) Trace(m *wire.Msg, may func(dest string) bool) (goes bool, e
 		return !t.only, fmt.Errorf("a trace cannot be published to the subject %q", t.dest)
 	case p.account.Tracer == nil:
 		return !t.only, nil
-	case may != nil && !may(t.dest):
+	case p.rightsOfSender().allowsTrace(t.dest, chosen):
+	case refuse != nil:
+		refuse(t.dest)
 		return false, nil
+	default:
+		disable(m)
+		return !t.only, nil
 	}
 	if t.from = t.dest; !p.Kind.Local() {
 		t.hop = t.field(wire.TraceHop)
@@ -135,6 +141,18 @@ func (p *Publisher) Trace(m *wire.Msg, may func(dest string) bool) (goes bool, e
 	m.Copied = true // it must not be collected with others
 	p.trace = t
 	return true, nil
+}
+
+// allowsTrace reports whether the sender may have a trace published to dest. As in nats-server, a client also needs
+// permission for the subject of its account.
+func (r *Rights) allowsTrace(dest string, chosen bool) bool {
+	switch {
+	case r.Sender == nil:
+		return true
+	case chosen:
+		return r.mayTrace([]byte(dest))
+	}
+	return r.remote || r.Sender.MayPublish([]byte(dest))
 }
 
 // Denied records that the message is not published, if it is traced.

@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"bytes"
 	"context"
 	"math"
 	"sync"
@@ -210,7 +211,7 @@ func (in *inbox) put(text []byte) span {
 // Deliver implements sublist.Sink for messages that the stream stores.
 func (in *inbox) Deliver(run []wire.Msg, sub *sublist.Sub, b *sublist.Batch) int {
 	p := in.p
-	o, domain := p.env, jsapi.DomainLen(sub.Subject())
+	o, domain := p.env, sub.Subject()[:jsapi.DomainLen(sub.Subject())]
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	if in.closed || in.fence.Holds(b) {
@@ -230,7 +231,10 @@ func (in *inbox) Deliver(run []wire.Msg, sub *sublist.Sub, b *sublist.Batch) int
 			}
 			continue
 		}
-		subject := m.Subject[domain:]
+		subject := m.Subject
+		if domain != "" { // a consumer's message has its own subject, which lacks the prefix
+			subject = bytes.TrimPrefix(subject, []byte(domain))
+		}
 		if jsapi.IsFast(m.Reply) {
 			p.batching.fastMessage(&fast, w, subject, m)
 			continue

@@ -152,12 +152,6 @@ func (t *Tenant) Inspect(read func(*meta.Index)) {
 	read(&t.index)
 }
 
-// Stores reports whether a stream on this server stores messages with a subject.
-func (t *Tenant) Stores(subject string) (found bool) {
-	t.Inspect(func(x *meta.Index) { found = len(x.Overlapping([]string{subject})) > 0 })
-	return found
-}
-
 // copiers returns the partitions that have a mirror or a source with a name.
 func (t *Tenant) copiers(name string) (list []*Partition) {
 	t.mu.RLock()

@@ -73,7 +73,7 @@ func (r *request) backupStream() {
 	case q.DeliverSubject == "":
 		r.fail(jsapi.ErrBadRequest)
 		return
-	case !subject.ValidLiteral(q.DeliverSubject) || !r.mayDeliver(q.DeliverSubject):
+	case !subject.ValidLiteral(q.DeliverSubject) || refusedDestination(q.Destinations(), nil, r.denied) != nil:
 		r.fail(jsapi.ErrSnapshotDeliverSubjectInvalid)
 		return
 	}

@@ -5,10 +5,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
-	"dunlin/internal/core/account"
 	"dunlin/internal/engine/archive"
 	"dunlin/internal/engine/partition"
 	"dunlin/internal/proto/jsapi"
@@ -33,44 +31,13 @@ func (r *request) createConsumer() {
 	if unnamed {
 		q.Config.Name = partition.NewID()[:8]
 	}
-	barred := q.Config.Push() && !r.mayDeliver(q.Config.DeliverSubject)
 	r.on(p, func(h partition.Handle) {
-		h.InTurn(q.Config.Name, func() { r.setConsumer(h, &q, unnamed, barred) }, r.fail)
+		h.InTurn(q.Config.Name, func() { r.setConsumer(h, &q, unnamed) }, r.fail)
 	})
 }
 
-// requester is a connection with known permissions: a client of this server.
-type requester interface {
-	// Rights returns the client's account, and what it may do with a subject there.
-	Rights(subj string) (acc *account.Account, publish, subscribe bool)
-}
-
-// mayDeliver reports whether the client that creates a consumer may direct its deliveries to a subject: one that it may
-// publish to, or that it may subscribe to and that no stream stores. The permissions of clients of other accounts and
-// servers are unknown here, so only the second condition applies to them. Subjects below $JS are for acknowledgements,
-// and for the messages of mirrors and sources.
-func (r *request) mayDeliver(to string) bool {
-	if from, ok := r.who.(requester); ok {
-		acc, publish, subscribe := from.Rights(to)
-		switch {
-		case acc != r.svc.Account:
-		case publish:
-			return true
-		case !subscribe:
-			return false
-		}
-	}
-	for _, free := range []string{"_INBOX.", "$JS.S.", "$JS.M."} {
-		if strings.HasPrefix(to, free) {
-			return true // even if a stream stores everything
-		}
-	}
-	return !strings.HasPrefix(to, "$JS.") && !r.svc.Stores(to)
-}
-
-// setConsumer creates or changes a consumer. barred means that the client may not direct deliveries to the requested
-// subject, unless they already go there. It runs in the loop.
-func (r *request) setConsumer(h partition.Handle, q *jsapi.CreateConsumerRequest, unnamed, barred bool) {
+// setConsumer creates or changes a consumer. It runs in the loop.
+func (r *request) setConsumer(h partition.Handle, q *jsapi.CreateConsumerRequest, unnamed bool) {
 	c := &q.Config
 	identity := jsapi.Identity(r.loop.Assignment().Created)
 	if want := wire.Field(r.msg.Header, jsapi.HdrStreamIdentity); len(want) > 0 && string(want) != identity {
@@ -99,11 +66,8 @@ func (r *request) setConsumer(h partition.Handle, q *jsapi.CreateConsumerRequest
 		scope.Bound = old.Bound()
 		refused = jsapi.CheckConsumerUpdate(c, old.Saved.Config, scope)
 	}
-	if refused == nil && barred && (old == nil || old.Saved.Config.DeliverSubject != c.DeliverSubject) {
-		refused = jsapi.ErrConsumerCreate.With(fmt.Sprintf("permissions violation for delivery to %q", c.DeliverSubject))
-	}
 	if refused == nil {
-		refused = r.checkConsumerDeadLetter(c, old)
+		refused = r.checkConsumerDestinations(c, old)
 	}
 	switch {
 	case refused != nil:

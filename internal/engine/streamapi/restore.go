@@ -11,6 +11,7 @@ import (
 	"dunlin/internal/core/meta"
 	"dunlin/internal/core/stream"
 	"dunlin/internal/engine/archive"
+	"dunlin/internal/engine/broker"
 	"dunlin/internal/engine/local"
 	"dunlin/internal/engine/metagroup"
 	"dunlin/internal/engine/partition"
@@ -50,6 +51,7 @@ type restoreJob struct {
 	assignment *meta.Assignment
 	state      jsapi.StreamState // as the client reports it
 	by         *request
+	user       broker.Restorer
 	who        jsapi.EventClient
 	begun      time.Time
 	near       string        // the client's cluster, where the stream is preferably placed
@@ -71,13 +73,13 @@ func (r *request) restoreStream() {
 		r.fail(jsapi.ErrBadRequest)
 		return
 	}
-	if !r.decode(&q) || !r.allowsDeadLetter(&q.Config) {
+	if !r.decode(&q) {
 		return
 	}
 	s, config := r.svc, &q.Config
 	job := &restoreJob{
 		svc: s, state: q.State, by: r, who: r.requesterInfo(), begun: time.Now().UTC(), read: make(chan struct{}),
-		assignment: s.newStream(config),
+		assignment: s.newStream(config), user: r.restorer(),
 	}
 	if config.Name != r.to.Stream {
 		r.fail(jsapi.ErrStreamMismatch)
@@ -109,6 +111,9 @@ func (job *restoreJob) check() *jsapi.Error {
 	scope := s.scope(false)
 	scope.Restoring = true
 	if err := jsapi.CheckStream(config, scope); err != nil {
+		return err
+	}
+	if err := job.by.checkStreamDestinations(config, nil); err != nil {
 		return err
 	}
 	return dir.Place(s.Tenant, job.assignment, job.near, true)
@@ -284,6 +289,7 @@ func (job *restoreJob) Message(m *stream.Message) error {
 			return err
 		}
 	}
+	m.Header = job.user.CheckHeader(m.Header)
 	return job.to.Add(m)
 }
 
@@ -315,8 +321,8 @@ func (job *restoreJob) Consumer(c *archive.Consumer) error {
 	if err := jsapi.CheckConsumer(config, scope); err != nil {
 		return fmt.Errorf("consumer %q: %w", c.Name, err)
 	}
-	if config.Push() && !job.by.mayDeliver(config.DeliverSubject) {
-		return fmt.Errorf("consumer %q: permissions violation for delivery to %q", c.Name, config.DeliverSubject)
+	if d := refusedDestination(config.Destinations(job.assignment.Config.Name), nil, job.user.Denied); d != nil {
+		return fmt.Errorf("consumer %q: %w", c.Name, explain(d))
 	}
 	return job.to.AddConsumer(c.Name, &replica.SavedConsumer{Created: job.begun, Config: config}, &c.Positions)
 }

@@ -65,6 +65,9 @@ func (s *Service) serves() bool { return s.Limits() != nil && !s.Closing.Load() 
 
 // subscribeAPI subscribes to everything that clients send to streams.
 func (s *Service) subscribeAPI() {
+	if s.Limits() != nil {
+		s.Account.Stored.Set(s.stores)
+	}
 	if s.Limits() != nil && s.Env.Net != nil { // the leader of each stream subscribes to the other calls
 		for _, subj := range jsapi.Managing {
 			s.subscribe(s, subj)
@@ -115,6 +118,7 @@ func (s *Service) unsubscribeAPI() {
 	}
 	s.subs = nil
 	s.Account.SetStandby(nil)
+	s.Account.Stored.Set(nil)
 }
 
 // dispatch passes a call to the goroutine that executes it: for frequent calls, that is the loop of the stream.

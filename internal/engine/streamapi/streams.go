@@ -23,7 +23,7 @@ import (
 
 func (r *request) createStream() {
 	var q jsapi.StreamConfigRequest
-	if !r.decode(&q) || !r.allowsDeadLetter(&q.StreamConfig) {
+	if !r.decode(&q) {
 		return
 	}
 	if q.Name != r.to.Stream {
@@ -38,6 +38,9 @@ func (r *request) createStream() {
 	a, refused := dir.Lookup(s.Account.Name, config.Name), (*jsapi.Error)(nil)
 	switch {
 	case a == nil:
+		if refused = r.checkStreamDestinations(config, nil); refused != nil {
+			break
+		}
 		a = s.newStream(config)
 		if err := s.create(a, r.clusterOfClient(config), nil); err != nil {
 			refused = refusalOf(err, jsapi.ErrStreamCreate)
@@ -95,7 +98,7 @@ func (s *Service) scope(pedantic bool) *jsapi.StreamScope {
 
 func (r *request) updateStream() {
 	var q jsapi.StreamConfigRequest
-	if !r.decode(&q) || !r.allowsDeadLetter(&q.StreamConfig) {
+	if !r.decode(&q) {
 		return
 	}
 	p := r.svc.Partition([]byte(r.to.Stream))
@@ -122,6 +125,10 @@ func (r *request) updateStream() {
 		return
 	}
 	if err := jsapi.CheckStreamUpdate(config, old.Config, s.scope(q.Pedantic)); err != nil {
+		r.fail(err)
+		return
+	}
+	if err := r.checkStreamDestinations(config, old.Config); err != nil {
 		r.fail(err)
 		return
 	}

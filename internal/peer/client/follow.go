@@ -31,13 +31,7 @@ func (c *Client) follow(m *wire.Msg) bool {
 
 // beginTrace reports whether m may be published.
 func (c *Client) beginTrace(m *wire.Msg) bool {
-	goes, err := c.pub.Trace(m, func(dest string) bool {
-		if c.judge(c.seen, []byte(dest)) == allowed {
-			return true
-		}
-		c.deniedPub([]byte(dest))
-		return false
-	})
+	goes, err := c.pub.Trace(m, func(dest string) { c.deniedPub([]byte(dest)) })
 	if err != nil {
 		c.log(slog.LevelError, "Message is not traced: "+err.Error())
 	}

@@ -3,7 +3,7 @@ package client
 import (
 	"encoding/json"
 
-	"dunlin/internal/core/account"
+	"dunlin/internal/core/perm"
 	"dunlin/internal/engine/broker"
 	"dunlin/internal/proto/sysapi"
 )
@@ -35,15 +35,8 @@ func (c *Client) Info(much broker.Detail) sysapi.ClientInfo {
 	return info
 }
 
-// Rights returns the client's account, and what it may do with a subject there.
-func (c *Client) Rights(subj string) (acc *account.Account, publish, subscribe bool) {
-	g := c.grant.Load()
-	if g == nil {
-		return nil, false, false
-	}
-	to := []byte(subj)
-	return c.account.Load(), c.judge(g, to) == allowed, g.Permissions.CanSubscribe(to, nil)
-}
+// Permissions implements broker.Sender.
+func (c *Client) Permissions() perm.Set { return c.grant.Load().Permissions.Copy() }
 
 // RequestInfo implements broker.Requestor.
 func (c *Client) RequestInfo(dst []byte, much broker.Detail, service string) []byte {

@@ -10,8 +10,10 @@ import (
 	"time"
 
 	"dunlin/internal/core/account"
+	"dunlin/internal/core/perm"
 	"dunlin/internal/core/sublist"
 	"dunlin/internal/engine/broker"
+	"dunlin/internal/proto/jsapi"
 	"dunlin/internal/proto/subject"
 	"dunlin/internal/proto/sysapi"
 	"dunlin/internal/proto/wire"
@@ -319,21 +321,21 @@ func (c *Client) publish(m *wire.Msg) {
 			c.answered(m.Subject)
 		}
 	}
+	limited := g.Permissions.LimitsPublishing()
+	if len(m.Reply) > 0 && isReservedReply(m) || limited && !p.Check(m, came) {
+		c.refuse(fmt.Sprintf("Permissions Violation for Publish with Reply of %q", m.Reply))
+		c.log(slog.LevelError, fmt.Sprintf("Publish Violation - Reply %q", m.Reply))
+		return
+	}
 	if len(m.Reply) > 0 {
-		if isReservedReply(m.Reply) {
-			c.refuse(fmt.Sprintf("Permissions Violation for Publish with Reply of %q", m.Reply))
-			c.log(slog.LevelError, fmt.Sprintf("Publish Violation - Reply %q", m.Reply))
-			return
-		}
 		c.batch.requests, c.batch.pulls = true, c.batch.pulls || isPull(m.Subject)
 	}
 	if opts.Verbose {
 		c.reply(okLine)
 	}
-	configures := p.CheckDestinations(m)
 	// The next message of the same kind needs no checks and no response. The publisher knows whether it can be batched
 	// with this one.
-	c.alike = hit.Verdict == allowed && !opts.Verbose && !opts.Pedantic && !configures && !p.Remaps(came)
+	c.alike = hit.Verdict == allowed && !opts.Verbose && !opts.Pedantic && !p.Remaps(came) && !(limited && broker.MayNameDestinations(m))
 	// From here on, the number of recipients only matters if there is a reply subject.
 	asks := opts.NoResponders && len(m.Reply) > 0
 	if p.Publish(m, hit, !asks && !c.cfg.Trace) == 0 && asks {
@@ -359,6 +361,10 @@ func (c *Client) judge(g *grant, subj []byte) uint8 {
 	switch {
 	case isReserved(subj):
 		return reserved
+	case g.Permissions.LimitsPublishing() && hasPrefix(subj, "$JS.") && !hasPrefix(subj, "$JS.API.") && !hasPrefix(subj, "$JS.ACK."):
+		if !g.Permissions.CanPublishIn(c.host.Config().Info.Domain, subj) {
+			return denied
+		}
 	case !g.Permissions.CanPublish(subj):
 		return denied
 	}
@@ -394,10 +400,18 @@ func isReserved(subj []byte) bool {
 		(hasPrefix(subj, "_GR_.") || hasPrefix(subj, "$GR.") || hasPrefix(subj, "$NRG."))
 }
 
-// isReservedReply reports whether only servers may use a reply subject.
-func isReservedReply(reply []byte) bool {
-	return (reply[0] == '$' || reply[0] == '_') &&
-		(hasPrefix(reply, "_R_.") || hasPrefix(reply, "_GR_.") || hasPrefix(reply, "$GR.") || hasPrefix(reply, "$JS.ACK."))
+// isReservedReply reports whether only servers may use the reply subject of m, which has one. A migration forwards the
+// flow control requests of another server.
+func isReservedReply(m *wire.Msg) bool {
+	switch reply := m.Reply; {
+	case reply[0] == '_':
+		return hasPrefix(reply, "_R_.") || hasPrefix(reply, "_GR_.")
+	case reply[0] != '$':
+		return false
+	case hasPrefix(reply, "$JS."):
+		return !perm.IsFlowControl(reply) || !hasPrefix(m.Subject, jsapi.RelayMsgs+".")
+	}
+	return !jsapi.IsInbox(m.Reply) && jsapi.IsReserved(string(m.Reply))
 }
 
 // noResponders tells the publisher that there are no subscribers, through its own plain subscription to the reply

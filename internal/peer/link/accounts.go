@@ -225,13 +225,15 @@ func (c *Conn) Publish(in *Account, m *wire.Msg, queues [][]byte, alone bool) {
 	}
 	own, seen, delivery := jsapi.CutSeen(m.Reply)
 	p.MayControl = !delivery && (!home && !in.remaps || isRequest(m))
-	mapped := false
+	came, mapped := m.Subject, false
 	if in.remaps {
 		wanted := true
 		if mapped, wanted = p.Remap(m, p.Cluster); !wanted {
 			return
 		}
-		p.CheckDestinations(m)
+	}
+	if !p.Check(m, came) {
+		return
 	}
 	hit := p.Lookup(m.Subject)
 	if c.Kind == forward.Gateway && len(m.Reply) > 0 && !delivery && len(queues) == 0 && hit.Empty() {
