@@ -87,14 +87,20 @@ func isFieldValue(v []byte) bool { return len(bytes.TrimSpace(v)) == len(v) }
 func PublishedQoS(header []byte) (qos byte, ok bool) {
 	const start = headerLine + FieldPublished + ":"
 	if len(header) > len(start) && string(header[:len(start)]) == start {
-		return header[len(start)] - '0', true // as this server and nats-server write it
+		if qos = header[len(start)] - '0'; qos <= 2 { // as this server and nats-server write it
+			return qos, true
+		}
 	}
 	return 0, false
 }
 
 // AppendProperties writes the properties that a NATS header stands for, without the fields for servers, which begin with Nats-. The message was stored for so many
-// seconds; false if it has expired.
+// seconds; false if it has expired. dst has properties only. Of those that may stand once in a packet, the first counts.
 func AppendProperties(dst, header []byte, stored uint32) (props []byte, fresh bool) {
+	var seen set
+	for list, p := Properties(dst), (Property{}); list.Next(&p); {
+		seen |= 1 << p.ID
+	}
 	_, rest, _ := bytes.Cut(header, []byte(crlf))
 	for len(rest) > 0 {
 		var line []byte
@@ -107,6 +113,10 @@ func AppendProperties(dst, header []byte, stored uint32) (props []byte, fresh bo
 		if bytes.HasPrefix(name, []byte(fieldPrefix)) && !p.fromField(string(name)) {
 			continue
 		}
+		if p.ID != UserProperty && seen&(1<<p.ID) != 0 {
+			continue
+		}
+		seen |= 1 << p.ID
 		if p.ID == MessageExpiry {
 			if p.Num <= stored {
 				return dst, false
@@ -138,7 +148,7 @@ func (p *Property) fromField(name string) bool {
 		return true
 	case FieldResponse:
 		*p = Property{ID: ResponseTopic, Data: value}
-		return true
+		return len(value) > 0 && !bytes.ContainsAny(value, "+#")
 	case fieldCorrelation:
 		data, err := base64.StdEncoding.AppendDecode(nil, value)
 		*p = Property{ID: CorrelationData, Data: data}
