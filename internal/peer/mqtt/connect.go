@@ -1,7 +1,6 @@
 package mqtt
 
 import (
-	"bytes"
 	"cmp"
 	"crypto/rand"
 	"errors"
@@ -52,16 +51,15 @@ func (c *conn) handleConnect(p mqttwire.Packet) error {
 	}) {
 		return nil
 	}
+	will, err := c.checkWill(h.Will) // first, so that a refused CONNECT takes over no session
+	if err != nil {
+		return fmt.Errorf("the will: %w", err)
+	}
 	r, err := c.session.open(&h)
 	if err != nil {
 		return err
 	}
-	if w := h.Will; w != nil {
-		c.will = &mqttwire.Message{
-			Topic: bytes.Clone(w.Topic), Payload: bytes.Clone(w.Payload), Props: bytes.Clone(w.Props),
-			QoS: w.QoS, Retain: w.Retain,
-		}
-	}
+	c.will = will
 	c.queue.Lock()
 	c.window = min(numberOr(h.Props, mqttwire.ReceiveMax, windowMax), windowMax)
 	c.writer.packetMax = numberOr(h.Props, mqttwire.MaxPacketSize, math.MaxInt)
@@ -90,10 +88,6 @@ func checkConnect(h *mqttwire.Hello) error {
 		return errAuthMethod
 	case len(h.ClientID) == 0 && !h.Clean && h.Version != mqttwire.V5:
 		return errNoClientID
-	case h.Will != nil:
-		if _, err := mqttwire.AppendSubject(nil, h.Will.Topic); err != nil {
-			return fmt.Errorf("the will: %w", err)
-		}
 	}
 	return nil
 }

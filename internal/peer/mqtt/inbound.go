@@ -93,6 +93,16 @@ func (r *qos2Receiver) handlePublish(m *mqttwire.Message) error {
 			return err
 		}
 	}
+	var room [topicBufferMax]byte
+	subj, err := checkTopics(room[:0], m)
+	if err != nil {
+		return err
+	}
+	if isReserved(m.Topic) || c.mayNeverPublish(subj) { // it must not take space in the stream until it is released
+		c.logError("MQTT client %q may not publish to %q", m.Topic)
+		c.acker.acknowledgeNow(mqttwire.Pubrec, m.ID, mqttwire.CodeNotAuthorized)
+		return nil
+	}
 	if err := c.session.ensureRecorded(); err != nil {
 		return err
 	}

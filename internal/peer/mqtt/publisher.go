@@ -3,6 +3,7 @@ package mqtt
 import (
 	"bytes"
 	"encoding/base64"
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -11,14 +12,14 @@ import (
 	"dunlin/internal/core/sublist"
 	"dunlin/internal/proto/jsapi"
 	"dunlin/internal/proto/mqttwire"
+	"dunlin/internal/proto/subject"
 	"dunlin/internal/proto/wire"
 )
 
 var (
-	errAlias    = &mqttwire.Error{Code: mqttwire.CodeTopicAliasInvalid, Text: "the topic alias is 0, above the maximum, or has no topic yet"}
-	errTooLarge = &mqttwire.Error{Code: mqttwire.CodePacketTooLarge, Text: "the payload is larger than max_payload"}
-	errQoS      = &mqttwire.Error{Code: mqttwire.CodeQoSNotSupported, Text: "the account has no streams, and takes messages with QoS 0 only; enable jetstream"}
-	errRetain   = &mqttwire.Error{Code: mqttwire.CodeRetainNotSupported, Text: "the account has no streams, and retains no messages; enable jetstream"}
+	errAlias  = &mqttwire.Error{Code: mqttwire.CodeTopicAliasInvalid, Text: "the topic alias is 0, above the maximum, or has no topic yet"}
+	errQoS    = &mqttwire.Error{Code: mqttwire.CodeQoSNotSupported, Text: "the account has no streams, and takes messages with QoS 0 only; enable jetstream"}
+	errRetain = &mqttwire.Error{Code: mqttwire.CodeRetainNotSupported, Text: "the account has no streams, and retains no messages; enable jetstream"}
 )
 
 const (
@@ -39,7 +40,8 @@ type publisher struct {
 	topic      []byte            // of the previous message
 	subj       []byte            // of the previous message; points into scratch
 	replies    *sublist.Sub      // for replies to requests with correlation data
-	received   [3]uint32         // messages in this batch, by QoS
+	responses  responseGrant
+	received   [3]uint32 // messages in this batch, by QoS
 }
 
 func (p *publisher) handlePublish(packet mqttwire.Packet) error {
@@ -57,9 +59,10 @@ func (p *publisher) handlePublish(packet mqttwire.Packet) error {
 			return err
 		}
 	}
+	if err := checkSize(&m, p.payloadMax); err != nil {
+		return err
+	}
 	switch {
-	case len(m.Payload) > p.payloadMax:
-		return errTooLarge
 	case m.QoS > 0 && c.acct == nil:
 		return errQoS
 	case m.Retain && c.acct == nil:
@@ -69,8 +72,8 @@ func (p *publisher) handlePublish(packet mqttwire.Packet) error {
 	case m.QoS == 2:
 		return c.qos2.handlePublish(&m)
 	}
-	subj, allowed, err := p.publishMessage(&m)
-	if allowed && m.Retain {
+	subj, _, err := p.publishMessage(&m)
+	if len(subj) > 0 && m.Retain {
 		p.storeRetained(&m, subj)
 	}
 	return err
@@ -82,7 +85,7 @@ func (p *publisher) publishRepeat(packet *mqttwire.Packet) bool {
 		return false
 	}
 	payload, ok := packet.Repeats(p.topic, p.conn.version)
-	if !ok || len(payload) > p.payloadMax || cap(p.scratch)-len(p.scratch) < headRoom+len(payload) {
+	if !ok || len(mqttwire.PlainHeader(0))+len(payload) > p.payloadMax || cap(p.scratch)-len(p.scratch) < headRoom+len(payload) {
 		return false
 	}
 	var out wire.Msg
@@ -110,8 +113,8 @@ func (p *publisher) resolveAlias(m *mqttwire.Message) error {
 	return nil
 }
 
-// publishMessage publishes m and returns its subject after the account's mappings. A message that the client may not
-// publish is dropped and logged, because MQTT 3.1.1 has no way to refuse it.
+// publishMessage publishes m and returns its subject after the account's mappings, or nil if it must not be stored. A
+// message that the client may not publish is dropped and logged, because MQTT 3.1.1 has no way to refuse it.
 func (p *publisher) publishMessage(m *mqttwire.Message) (mapped []byte, allowed bool, err error) {
 	if isReserved(m.Topic) {
 		p.conn.logError("MQTT client %q may not publish to %q: topics that begin with %s are the server's own", m.Topic, reservedTopics)
@@ -124,7 +127,7 @@ func (p *publisher) publishMessage(m *mqttwire.Message) (mapped []byte, allowed 
 	p.reserveScratch(room)
 	if p.subj == nil || !bytes.Equal(m.Topic, p.topic) {
 		from := len(p.scratch)
-		if p.scratch, err = mqttwire.AppendSubject(p.scratch, m.Topic); err != nil {
+		if p.scratch, err = appendSubject(p.scratch, m.Topic); err != nil {
 			return nil, false, err
 		}
 		p.subj, p.topic = p.scratch[from:], append(p.topic[:0], m.Topic...)
@@ -132,8 +135,14 @@ func (p *publisher) publishMessage(m *mqttwire.Message) (mapped []byte, allowed 
 	var reply []byte
 	if to, ok := m.Props.Get(mqttwire.ResponseTopic); ok {
 		from := len(p.scratch)
-		if p.scratch, err = mqttwire.AppendSubject(p.appendCorrelation(p.scratch, m), to.Data); err != nil {
-			return nil, false, err
+		p.scratch = p.appendCorrelation(p.scratch, m)
+		plain := len(p.scratch)
+		if p.scratch, err = appendSubject(p.scratch, to.Data); err != nil {
+			return nil, false, fmt.Errorf("the response topic: %w", err)
+		}
+		if !p.responses.allows(p.conn, p.scratch[plain:]) {
+			p.subj = nil // the next message must not count as a repetition of this one
+			return nil, false, nil
 		}
 		reply = p.scratch[from:]
 	}
@@ -145,8 +154,13 @@ func (p *publisher) publishMessage(m *mqttwire.Message) (mapped []byte, allowed 
 	}
 	var out wire.Msg
 	p.scratch = out.ComposeBehind(p.scratch, p.subj, reply, header, m.Payload)
-	allowed = p.conn.client.Publish(&out)
-	return out.Subject, allowed, nil
+	if !p.conn.client.Publish(&out) {
+		return nil, false, nil
+	}
+	if len(out.Subject) > subject.LenMax-len(retainedPrefix) { // a mapping has made it longer
+		return nil, false, errTopicLong
+	}
+	return out.Subject, true, nil // it is empty if a mapping has dropped the message
 }
 
 // appendCorrelation starts the reply subject of a request that has correlation data. See replySink.
@@ -168,11 +182,15 @@ func (p *publisher) appendCorrelation(dst []byte, m *mqttwire.Message) []byte {
 func (p *publisher) publishAndStore(m *mqttwire.Message, ack mqttwire.Type, kind byte, msgID []byte) error {
 	c := p.conn
 	subj, allowed, err := p.publishMessage(m)
-	if err != nil {
+	if err != nil && ack != mqttwire.Pubcomp {
 		return err
 	}
-	stores, wanted, code := 0, allowed && p.needsLog(subj), byte(mqttwire.CodeSuccess)
-	if allowed && m.Retain {
+	if err != nil { // an earlier version has accepted it, and the client would repeat its PUBREL for ever
+		c.logError("MQTT client %q: a message that it has released is dropped: %v", err)
+	}
+	retain, wanted := len(subj) > 0 && m.Retain, len(subj) > 0 && p.needsLog(subj)
+	stores, code := 0, byte(mqttwire.CodeSuccess)
+	if retain {
 		stores++
 	}
 	if wanted {
@@ -191,7 +209,7 @@ func (p *publisher) publishAndStore(m *mqttwire.Message, ack mqttwire.Type, kind
 	if !ok {
 		return errTooManyPending
 	}
-	if m.Retain {
+	if retain {
 		p.storeRetained(m, subj)
 	}
 	if wanted {
@@ -255,6 +273,9 @@ func (p *publisher) releaseBuffers() {
 	p.scratch, p.subj = nil, nil
 	if cap(p.topic) > topicBufferMax {
 		p.topic = nil
+	}
+	if cap(p.responses.subj) > topicBufferMax {
+		p.responses = responseGrant{}
 	}
 }
 

@@ -104,9 +104,12 @@ func (s *session) resume(r *mqttsession.Record) {
 	s.recorded, s.resuming = true, true
 	c.queue.Unlock()
 	for _, f := range r.Filters {
-		c.subs.addFilter(&mqttwire.Filter{
+		code := c.subs.addFilter(&mqttwire.Filter{
 			Text: []byte(f.Text), QoS: f.QoS, NoLocal: f.NoLocal, RetainAsPublished: f.RetainAsPublished, RetainHandling: 2,
 		}, f.ID)
+		if code >= mqttwire.CodeUnspecified {
+			c.logError("MQTT client %q resumes its session without the filter %.200q, which is refused now with code %d", f.Text, code)
+		}
 	}
 	c.queue.Lock()
 	s.resuming = false

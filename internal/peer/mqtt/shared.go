@@ -17,6 +17,7 @@ import (
 const (
 	groupIdle     = 5 * time.Minute // a group of clean sessions is removed this long after its last member left
 	groupAckWait  = time.Minute     // a member that is silent for this long has crashed
+	deniedStep    = 100 * time.Millisecond
 	pullWait      = 4 * time.Minute
 	pullBatch     = 256
 	ackNak        = "-NAK"
@@ -38,7 +39,8 @@ type member struct {
 	sub         *sublist.Sub // to inbox
 	inbox       string
 	pullSubject string
-	requested   int // messages that the open pull request may still deliver
+	subj, group []byte // that the user must be allowed to subscribe to
+	requested   int    // messages that the open pull request may still deliver
 	ended       bool
 }
 
@@ -63,6 +65,7 @@ func (g *sharedGroups) joinGroup(s *subscription) error {
 		return got.Error
 	}
 	m := &member{conn: c, pullSubject: apiPrefix + "CONSUMER.MSG.NEXT." + messagesStream + "." + name}
+	m.subj, m.group = []byte(s.subj), s.group
 	m.inbox = pullPrefix + c.acct.service.server + "." + c.cid + "." + name
 	m.sub = c.acct.subscribe(m, m.inbox)
 	c.queue.Lock()
@@ -85,7 +88,7 @@ func (m *member) leaveGroup() {
 
 // pullMessages requests as many messages as the client accepts, unless a request is open. m may be nil.
 func (m *member) pullMessages() {
-	if m == nil || m.ended || m.requested > 0 {
+	if m == nil || m.ended || m.requested > 0 || !m.conn.mayReceive(m.subj, m.group) {
 		return
 	}
 	m.requested = min(m.conn.room(), pullBatch)
@@ -131,8 +134,13 @@ func (g *sharedGroups) deliverMessage(m *wire.Msg, sub *subscription) (over bool
 	if !ok {
 		return false // it does not come from the consumer
 	}
-	if sub == nil || c.room() == 0 || !c.client.MayReceive(plain) {
+	if sub == nil || c.room() == 0 {
 		c.acct.notifyConsumers(ackNak, ack)
+		return false
+	}
+	if !c.mayReceive(plain, sub.group) { // it waits longer each time, or it would circle while no member may have it
+		delay := min(time.Duration(address.Count-1)*deniedStep, groupAckWait)
+		c.acct.notifyConsumers(fmt.Sprintf(`%s {"delay":%d}`, ackNak, delay), ack)
 		return false
 	}
 	m.Reply = nil

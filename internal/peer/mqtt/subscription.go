@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"dunlin/internal/core/mqttsession"
+	"dunlin/internal/engine/authn"
 	"dunlin/internal/proto/mqttwire"
 	"dunlin/internal/proto/subject"
 	"dunlin/internal/proto/wire"
@@ -23,6 +24,7 @@ type subscription struct {
 	member          *member // set if the subscription is shared and has QoS 1 or 2
 	since           uint64  // messages of the log up to this sequence are older than the subscription
 	scan            mqttsession.Scan
+	user            *authn.Identity // whose permissions allowed it
 }
 
 // Marks after the index in a sid.
@@ -77,14 +79,17 @@ func parseFilter(text []byte) (s subscription, code byte) {
 	if err != nil {
 		return s, mqttwire.CodeFilterInvalid
 	}
+	if group != nil { // spaces are escaped as in subjects; between servers, one would end the name and break the route
+		s.group = bytes.ReplaceAll(group, []byte(" "), []byte("/_"))
+	}
+	if len(subj) > subjectMax || !subject.ValidInterest(subj, s.group) {
+		return s, mqttwire.CodeFilterInvalid
+	}
 	if isReserved(rest) {
 		code = mqttwire.CodeNotAuthorized
 	}
 	s.subj, s.parent, s.shared = string(subj), parent, group != nil
 	s.leadingWildcard = subj[0] == '*' || subj[0] == '>'
-	if s.shared { // spaces are escaped as in subjects; between servers, one would end the name and break the route
-		s.group = bytes.ReplaceAll(group, []byte(" "), []byte("/_"))
-	}
 	return s, code
 }
 
@@ -186,13 +191,14 @@ func (t *subscriptions) addFilter(f *mqttwire.Filter, id uint32) byte {
 	if code != mqttwire.CodeSuccess {
 		return code
 	}
-	s.Filter, s.id = *f, id
+	s.Filter, s.id, s.user = *f, id, c.client.Identity()
 	s.Text = bytes.Clone(f.Text)
 	if c.acct == nil {
 		s.QoS = 0
 	}
 	at, known := t.indexes[string(f.Text)]
 	hadQoS := known && t.list[at].QoS > 0
+	intact := known && t.list[at].user == s.user // otherwise a reload may have ended its NATS subscriptions
 	if known {
 		s.member = t.list[at].member
 	} else if n := len(t.free); n > 0 {
@@ -205,10 +211,10 @@ func (t *subscriptions) addFilter(f *mqttwire.Filter, id uint32) byte {
 	}
 	t.setIndex(at, &s)
 	refusal := ""
-	if !known {
+	if !intact {
 		refusal = t.subscribeNATS(at, "", s.group, nil)
 	}
-	if refusal == "" && s.QoS > 0 && !hadQoS {
+	if refusal == "" && s.QoS > 0 && !(hadQoS && intact) {
 		refusal = t.subscribeNATS(at, republishPrefix, nil, []byte{storedMark})
 	}
 	if refusal == "" && s.shared && s.QoS > 0 && s.member == nil {

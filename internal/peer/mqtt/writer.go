@@ -128,7 +128,9 @@ func (w *writer) encodeProperties(m *wire.Msg, sub *subscription) (fresh bool) {
 	if len(header) == 0 {
 		return true
 	}
+	own := len(w.props)
 	w.props, fresh = mqttwire.AppendProperties(w.props, header, ageSeconds(header))
+	w.props = w.props[:own+len(dropReservedResponse(w.props[own:]))]
 	return fresh
 }
 
@@ -186,7 +188,7 @@ func (r *replySink) Deliver(run []wire.Msg, _ *sublist.Sub, b *sublist.Batch) (t
 	for i := range run {
 		plain, data := splitReply(run[i].Subject)
 		sub := c.subs.find(func(s *subscription) bool { return s.matches(plain) })
-		if data == nil || sub == nil || c.queue.Closing() {
+		if data == nil || sub == nil || c.queue.Closing() || !c.client.MayReceive(plain) {
 			continue
 		}
 		if value, err := base64.RawURLEncoding.AppendDecode(nil, data); err == nil {
