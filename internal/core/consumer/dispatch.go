@@ -452,10 +452,8 @@ func (d *Dispatch) pending(m Messages) uint64 {
 // rest gives buffers back, and reports when the consumer has been unused for too long.
 func (d *Dispatch) rest(now int64, out Outlet) {
 	if now >= d.deliveredAt+idleAfter && now >= d.ackedAt+idleAfter {
-		if d.flight.live == 0 {
-			d.flight.entries.release()
-			d.again.release()
-		}
+		d.flight.entries.release()
+		d.again.release()
 		d.waiting.release()
 		d.report.release()
 	}
@@ -500,8 +498,9 @@ func (d *Dispatch) nextTime(now int64) (next int64) {
 	if r := d.replay; r != nil && r.heldUntil > now {
 		sooner(r.heldUntil)
 	}
-	if d.flight.entries.big() || d.again.big() || d.waiting.big() || d.report.big() {
-		sooner(max(d.deliveredAt, d.ackedAt) + idleAfter)
+	big := d.flight.entries.big() || d.again.big() || d.waiting.big() || d.report.big()
+	if idleAt := max(d.deliveredAt, d.ackedAt) + idleAfter; big && idleAt > now { // a buffer that rest has kept must not cause a busy loop
+		sooner(idleAt)
 	}
 	if d.lasts.big() {
 		sooner(d.usedAt + idleAfter)

@@ -81,3 +81,21 @@ func TestManyHandouts(t *testing.T) {
 		}
 	}
 }
+
+// TestRestsWithMessagesInFlight: a consumer that has redelivered many messages, and now waits for their acknowledgements,
+// does not ask to be run again before something is due.
+func TestRestsWithMessagesInFlight(t *testing.T) {
+	const ackWait = int64(time.Minute)
+	l := lead(1, &jsapi.ConsumerConfig{MaxDeliver: -1, AckWait: time.Duration(ackWait)})
+	for range 2 * keptWhenIdle {
+		l.msgs.add("a", 1, 1)
+	}
+	for _, now := range []int64{1, 1 + ackWait} {
+		if n := len(l.run(now)); n != 2*keptWhenIdle {
+			t.Fatalf("%d messages were delivered", n)
+		}
+	}
+	if next := l.d.Run(1+ackWait+idleAfter, &l.msgs, &l.out); next != 1+2*ackWait {
+		t.Errorf("it wants to run again after %s, instead of when the messages are due again", time.Duration(next-1))
+	}
+}
