@@ -9,6 +9,7 @@ import (
 	"dunlin/internal/core/interest"
 	"dunlin/internal/core/perm"
 	"dunlin/internal/peer/conn"
+	"dunlin/internal/proto/routewire"
 )
 
 // Line appends the announcement of ch for an account: weight subscribers are interested or, if weight is 0, none is any
@@ -22,6 +23,9 @@ type Config struct {
 	Line  Line
 	// Size is an upper limit on the length of a line.
 	Size func(account, subj, queue string) int
+	// Unfit, unless nil, reports interest that is left out because the other server would end the connection over its
+	// line. It is called under the queue's lock.
+	Unfit func(what string, subj []byte)
 	// Allowed is what may currently be announced; nil is everything.
 	Allowed func() *perm.Set
 	// Carries reports whether this connection announces the interest of an account.
@@ -250,7 +254,7 @@ func (t *Teller) tellSome(acc *account.Account, w *watch, r rules) (some, full b
 	for i := range t.changes {
 		ch := &t.changes[i]
 		weight, tell := t.judge(ch, w, r)
-		if !tell {
+		if !tell || !t.fits(acc, ch) {
 			continue
 		}
 		if c.Closing() {
@@ -268,6 +272,16 @@ func (t *Teller) tellSome(acc *account.Account, w *watch, r rules) (some, full b
 		t.changes = nil
 	}
 	return true, false
+}
+
+// fits reports whether the other server accepts the line for ch. Entrances check subscriptions, but imports lengthen
+// them, and stored streams may be older than the checks.
+func (t *Teller) fits(acc *account.Account, ch *interest.Change) bool {
+	ok := routewire.InterestFits(ch.Origin, acc.Name, ch.Subject, ch.Queue)
+	if !ok && t.Unfit != nil {
+		t.Unfit("the announcement of a subscription", []byte(ch.Subject))
+	}
+	return ok
 }
 
 // full reports whether the queue is over its limit.

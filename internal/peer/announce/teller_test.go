@@ -164,3 +164,18 @@ func TestTold(t *testing.T) {
 		w.Close()
 	}
 }
+
+// TestUnfitInterestIsLeftOut: the other server would end the connection over these lines.
+func TestUnfitInterestIsLeftOut(t *testing.T) {
+	w, reported := newWorld(t, 1), 0
+	w.Unfit = func(string, []byte) { reported++ }
+	for _, subj := range []string{"fine", "a\rb", "a..b", strings.Repeat("s", 70_000)} {
+		w.acc.Interest.Add(subj, "")
+	}
+	for done := false; !done; {
+		done = w.Step([]*account.Account{w.acc}, func() {})
+	}
+	if len(w.knows) != 1 || w.knows["fine "] != 1 || reported != 3 {
+		t.Errorf("the other server knows %d subjects, and %d were reported", len(w.knows), reported)
+	}
+}

@@ -53,7 +53,7 @@ func (c *Client) Subscribe(subj, queue, sid []byte) (refusal string) {
 		c.subsMu.Unlock()
 		return ""
 	}
-	if !subject.Wellformed(subj) {
+	if !subject.ValidInterest(subj, queue) {
 		c.subsMu.Unlock()
 		return wire.TextInvalidSubject
 	}

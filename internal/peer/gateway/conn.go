@@ -245,6 +245,8 @@ func (c *Conn) do(op routewire.Op) {
 		c.Fail(sysapi.ParseError, "")
 	case routewire.OpMsg, routewire.OpInterest, routewire.OpNoInterest, routewire.OpAccount, routewire.OpNoAccount:
 		c.inAccount(op)
+	case routewire.OpUnfit:
+		c.Unfit("an incoming message", c.parser.Msg.Subject)
 	default: // nothing to do
 	}
 }

@@ -62,7 +62,7 @@ func (c *Conn) carries(account string) bool {
 // newTeller returns the announcer of the whole cluster's interest.
 func (c *Conn) newTeller() *announce.Teller {
 	return announce.New(announce.Config{
-		Conn: &c.Conn.Conn, Group: c.Group,
+		Conn: &c.Conn.Conn, Group: c.Group, Unfit: c.Unfit,
 		Line: func(dst []byte, account string, ch *interest.Change, weight int) []byte {
 			if weight == 0 {
 				return routewire.AppendNoInterest(dst, account, ch.Subject, ch.Queue)

@@ -74,7 +74,7 @@ func (o *Outlet) DeliverQueues(m *wire.Msg, _ *sublist.Sub, queues []string, b *
 
 // DeliverGroups implements sublist.GroupSink. Only Dunlin servers support that.
 func (o *Outlet) DeliverGroups(m *wire.Msg, _ *sublist.Sub, queues []string, b *sublist.Batch) bool {
-	if info := o.conn.remote.Load(); info == nil || info.Dunlin == "" {
+	if !o.conn.knowsGroups() {
 		return false
 	}
 	o.conn.Lock()
@@ -82,8 +82,15 @@ func (o *Outlet) DeliverGroups(m *wire.Msg, _ *sublist.Sub, queues []string, b *
 	return o.append(m, queues, true, b)
 }
 
-// append adds m to the queue. It returns false if the queue is closed or full. The caller holds the queue's lock, which
-// append releases to flush.
+// knowsGroups reports whether the other server can read messages for queue groups only, as Dunlin does.
+func (c *Conn) knowsGroups() bool {
+	info := c.remote.Load()
+	return info != nil && info.Dunlin != ""
+}
+
+// append adds m to the queue. It returns false if the queue is closed or full, or m does not fit into a line. Queue
+// names that do not fit are sent in further lines, if the other server can read them. The caller holds the queue's lock,
+// which append releases to flush.
 func (o *Outlet) append(m *wire.Msg, queues []string, alone bool, b *sublist.Batch) bool {
 	c, name := o.conn, o.account.Name
 	switch {
@@ -97,6 +104,11 @@ func (o *Outlet) append(m *wire.Msg, queues []string, alone bool, b *sublist.Bat
 	if len(via) == 0 && len(m.Reply) > 0 && o.account.Clusters.Recent.Has(m.Reply) {
 		via = c.host.via
 	}
+	fit, ok := c.Fits(m, len(name)+len(via), queues)
+	if !ok {
+		return false
+	}
+	queues, rest := queues[:fit], queues[fit:]
 	if m.Header > 0 && !c.remote.Load().Headers {
 		m = routewire.WithoutHeader(m)
 	}
@@ -114,6 +126,13 @@ func (o *Outlet) append(m *wire.Msg, queues []string, alone bool, b *sublist.Bat
 		c.Unlock()
 		c.Flush()
 		c.Lock()
+	}
+	switch {
+	case len(rest) == 0:
+	case c.knowsGroups():
+		o.append(m, rest, true, b)
+	default:
+		c.Unfit("some queue groups of a message", m.Subject)
 	}
 	return true
 }

@@ -15,7 +15,7 @@ import (
 // read would end the connection for all accounts. The caller may hold the queue's lock.
 func (c *Conn) Fits(m *wire.Msg, names int, queues []string) (fit int, ok bool) {
 	if fit, ok = routewire.MsgFits(m, names, queues); !ok {
-		c.Unfit("a message", string(m.Subject[:min(len(m.Subject), unfitShown)]))
+		c.Unfit("an outgoing message", m.Subject)
 	}
 	return fit, ok
 }
@@ -25,7 +25,7 @@ func (c *Conn) Fits(m *wire.Msg, names int, queues []string) (fit int, ok bool) 
 func (c *Conn) Trim(m *wire.Msg, names int, queues []string) (fitting []string, ok bool) {
 	fit, ok := c.Fits(m, names, queues)
 	if ok && fit < len(queues) {
-		c.Unfit("some queue groups of a message", string(m.Subject[:min(len(m.Subject), unfitShown)]))
+		c.Unfit("some queue groups of a message", m.Subject)
 	}
 	return queues[:fit], ok
 }
@@ -35,15 +35,13 @@ const (
 	unfitEvery = time.Minute
 )
 
-// Unfit logs that something was not sent because the other server could not read its line, at most once per
-// unfitEvery. The caller may hold the queue's lock.
-func (c *Conn) Unfit(what, subj string) {
+// Unfit logs that something was dropped because its line is not valid between servers, at most once per unfitEvery. The
+// caller may hold the queue's lock.
+func (c *Conn) Unfit(what string, subj []byte) {
 	now, last := time.Now().UnixNano(), c.unfitLogged.Load()
 	if now-last < int64(unfitEvery) || !c.unfitLogged.CompareAndSwap(last, now) {
 		return
 	}
-	c.Group.Go("log", func(context.Context) {
-		c.Say(slog.LevelWarn, fmt.Sprintf("Did not forward %s on %.*q: the protocol line would exceed 64 KiB, or a subject contains a space or line break",
-			what, unfitShown, subj))
-	})
+	text := fmt.Sprintf("Dropped %s on %.*q: a subject is too long or malformed, or the protocol line would exceed 64 KiB", what, unfitShown, subj)
+	c.Group.Go("log", func(context.Context) { c.Say(slog.LevelWarn, text) })
 }

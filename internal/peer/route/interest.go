@@ -118,7 +118,7 @@ func (c *Conn) newTeller() *announce.Teller {
 		return account
 	}
 	return announce.New(announce.Config{
-		Conn: &c.Conn.Conn, Group: c.Group,
+		Conn: &c.Conn.Conn, Group: c.Group, Unfit: c.Unfit,
 		Line: func(dst []byte, account string, ch *interest.Change, weight int) []byte {
 			switch {
 			case ch.Origin != "" && c.peerLeaves:

@@ -9,6 +9,7 @@ import (
 	"dunlin/internal/core/sublist"
 	"dunlin/internal/engine/broker"
 	"dunlin/internal/proto/routewire"
+	"dunlin/internal/proto/subject"
 	"dunlin/internal/proto/wire"
 )
 
@@ -45,6 +46,7 @@ func (l *Link) Deliver(run []wire.Msg, _ *sublist.Sub, b *sublist.Batch) (taken 
 		return 0
 	}
 	name := l.nameOn(c)
+	names, fits := namesLen(name, b), false // fits: the previous message did
 	rights, may := c.rights(), true
 	c.Lock()
 	for i := range run {
@@ -57,6 +59,11 @@ func (l *Link) Deliver(run []wire.Msg, _ *sublist.Sub, b *sublist.Batch) (taken 
 				may = rights.let(m.Subject, nil)
 			}
 			if !may {
+				continue
+			}
+		}
+		if !fits || !m.Again || len(m.Reply) > 0 {
+			if _, fits = c.Fits(m, names, nil); !fits {
 				continue
 			}
 		}
@@ -91,25 +98,23 @@ func (l *Link) DeliverGroups(m *wire.Msg, _ *sublist.Sub, queues []string, b *su
 	return c != nil && c.knowsGroups() && l.deliverOne(c, m, queues, true, b)
 }
 
-// namesMax limits the names of queue groups in one line, in bytes. The other server ends the route if a line exceeds 64
-// KiB, and clients choose the names.
-const namesMax = 32 << 10
+// namesLen is how many bytes the account, the origin and the reply prefix add to a line.
+func namesLen(account string, b *sublist.Batch) int { return len(account) + len(b.Edge) + len(b.Via) }
 
-// deliverOne sends m for queues. Names that do not fit into its line are sent in further lines, if the other server can
-// read them.
+// deliverOne sends m for queues. Clients choose their names. Those that do not fit into its line are sent in further
+// lines, if the other server can read them.
 func (l *Link) deliverOne(c *Conn, m *wire.Msg, queues []string, alone bool, b *sublist.Batch) bool {
-	n := len(queues)
-	if n > 1 {
-		if n = fitting(queues); n < len(queues) && !c.knowsGroups() {
-			n = len(queues)
-		}
+	names := namesLen(l.nameOn(c), b)
+	if !c.knowsGroups() {
+		queues, ok := c.Trim(m, names, queues)
+		return ok && l.deliverLine(c, m, queues, alone, b)
 	}
-	if !l.deliverLine(c, m, queues[:n], alone, b) {
+	n, ok := c.Fits(m, names, queues)
+	if !ok || !l.deliverLine(c, m, queues[:n], alone, b) {
 		return false
 	}
 	for queues = queues[n:]; len(queues) > 0; queues = queues[n:] {
-		n = fitting(queues)
-		if !l.deliverLine(c, m, queues[:n], true, b) {
+		if n, ok = c.Fits(m, names, queues); !ok || !l.deliverLine(c, m, queues[:n], true, b) {
 			break // it is closing, and also loses what it was given before; or these are denied
 		}
 	}
@@ -120,17 +125,6 @@ func (l *Link) deliverOne(c *Conn, m *wire.Msg, queues []string, alone bool, b *
 func (c *Conn) knowsGroups() bool {
 	info := c.remote.Load()
 	return info != nil && info.Dunlin != ""
-}
-
-// fitting is how many of names fit into one line, at least one.
-func fitting(names []string) int {
-	size := 0
-	for i, name := range names {
-		if size += len(name) + 1; size > namesMax && i > 0 {
-			return i
-		}
-	}
-	return len(names)
 }
 
 func (l *Link) deliverLine(c *Conn, m *wire.Msg, queues []string, alone bool, b *sublist.Batch) bool {
@@ -177,7 +171,7 @@ func (c *Conn) appendMsg(dst []byte, account string, m *wire.Msg, b *sublist.Bat
 	if m.Header > 0 && !c.peerHeaders {
 		m = routewire.WithoutHeader(m)
 	}
-	if b.Edge != nil && c.peerLeaves {
+	if b.Edge != nil && c.peerLeaves && subject.Fits(b.Edge) { // the leaf node chose the name
 		return routewire.AppendFromLeaf(dst, b.Edge, account, m, b.Via, queues)
 	}
 	return routewire.AppendMsg(dst, account, m, b.Via, queues)

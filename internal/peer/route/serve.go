@@ -73,6 +73,8 @@ func (c *Conn) do(op routewire.Op) {
 	switch op {
 	case routewire.OpMsg:
 		c.message()
+	case routewire.OpUnfit:
+		c.Unfit("an incoming message", c.parser.Msg.Subject)
 	case routewire.OpInterest, routewire.OpNoInterest:
 		c.interest(op == routewire.OpInterest)
 	case routewire.OpPing:

@@ -12,11 +12,17 @@ const LineMax = 64 << 10
 // lineFixedMax covers the verb, spaces, markers and numbers of any line.
 const lineFixedMax = 64
 
+// subjectMax is the longest subject of a message between servers: a reply may have the prefix of a gateway.
+const subjectMax = subject.LenMax + ViaLen
+
 // MsgFits reports whether another server can read the line of m, and how many of queues fit into it. If there are
 // queues, at least one must fit. names is the total length of the account, origin and reply prefix in the line.
 func MsgFits(m *wire.Msg, names int, queues []string) (fit int, ok bool) {
 	room := LineMax - lineFixedMax - names - len(m.Subject) - len(m.Reply)
-	if room < 0 || len(m.Subject) == 0 || subject.HasSeparator(m.Subject) || len(m.Reply) > 0 && subject.HasSeparator(m.Reply) {
+	if room < 0 || len(m.Subject) == 0 || len(m.Subject) > subjectMax {
+		return 0, false
+	}
+	if subject.HasSeparator(m.Subject) || len(m.Reply) > 0 && subject.HasSeparator(m.Reply) {
 		return 0, false
 	}
 	for i, q := range queues {
@@ -27,8 +33,8 @@ func MsgFits(m *wire.Msg, names int, queues []string) (fit int, ok bool) {
 	return len(queues), true
 }
 
-// InterestFits reports whether another server can read a line of interest with these words. Only subj is required.
+// InterestFits reports whether another server accepts a line of interest with these words. Only subj is required.
 func InterestFits(origin, account, subj, queue string) bool {
-	return len(origin)+len(account)+len(subj)+len(queue) <= LineMax-lineFixedMax && subj != "" &&
+	return len(origin)+len(account)+len(subj)+len(queue) <= LineMax-lineFixedMax && subject.Wellformed(subj) &&
 		!subject.HasSeparator(subj) && !subject.HasSeparator(queue) && !subject.HasSeparator(origin)
 }

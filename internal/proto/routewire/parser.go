@@ -25,6 +25,7 @@ const (
 	OpClient    // PUB, HPUB, SUB: from clients, meaningless between servers
 	OpAccount   // A+: between gateways, the account may be wanted again
 	OpNoAccount // A-: nothing of the account is wanted
+	OpUnfit     // a message that was skipped: its subject is too long, or a word contains a CR
 )
 
 // The errors of a Parser, in addition to those in wire.
@@ -35,8 +36,8 @@ var (
 	ErrClientOp     = &wire.Error{Detail: "an operation of clients, on a connection between servers"}
 )
 
-// Parser splits what a server sends into operations. The settings may be changed between calls. Subjects and names are
-// not validated.
+// Parser splits what a server sends into operations. The settings may be changed between calls. The subjects and names of
+// interest are not validated.
 type Parser struct {
 	MaxControlLine int  // bytes in a line, including the verb
 	MaxPayload     int  // bytes of header and payload; < 0: no limit
@@ -50,7 +51,7 @@ type Parser struct {
 
 	Account []byte   // of messages and interest; nil with Own
 	Origin  []byte   // cluster of the leaf node, for LMSG, LS+, LS-; otherwise nil
-	Msg     wire.Msg // of OpMsg
+	Msg     wire.Msg // of OpMsg; of OpUnfit, only the subject
 	Queues  [][]byte // of OpMsg: the groups it is for, in addition to plain subscribers
 	Alone   bool     // of OpMsg: only for the groups (QMSG)
 	Subject []byte   // of interest
@@ -339,6 +340,9 @@ func (p *Parser) message(buf []byte, end int, args []byte, leaf, header bool) (O
 	if !p.middle(w[1 : len(w)-sizes]) {
 		return OpNone, 0, ErrMsgArgs
 	}
+	if len(m.Subject) > subjectMax || bytes.IndexByte(args, '\r') >= 0 {
+		return p.skip(OpUnfit, buf, end, said.size)
+	}
 	usual := p.place(buf, end, w, &said)
 	if !usual {
 		return p.respelled(buf, end, said)
@@ -494,9 +498,14 @@ func (p *Parser) pub(buf []byte, end int, args []byte) (Op, int, error) {
 	if len(w) < 2 || wire.Number(w[len(w)-1]) < 0 {
 		return OpNone, 0, ErrClientOp
 	}
-	total, err := p.whole(buf, end, wire.Number(w[len(w)-1]))
+	return p.skip(OpClient, buf, end, wire.Number(w[len(w)-1]))
+}
+
+// skip returns op once the payload after the line buf[:end] has arrived.
+func (p *Parser) skip(op Op, buf []byte, end, size int) (Op, int, error) {
+	total, err := p.whole(buf, end, size)
 	if total == 0 {
 		return OpNone, 0, err
 	}
-	return OpClient, total, nil
+	return op, total, nil
 }

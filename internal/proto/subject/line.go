@@ -40,3 +40,25 @@ func HasSeparator[T Text](s T) bool {
 }
 
 func isSeparator(c byte) bool { return c <= ' ' && (c == ' ' || c == '\t' || c == '\r' || c == '\n') }
+
+// Escape returns s in a form that is one word of a protocol line, for subjects that are already stored or that a
+// transform has made. A separator becomes "%" and its two hexadecimal digits, and an empty subject "%00". Any other
+// subject is returned as it is.
+func Escape(s []byte) []byte {
+	if len(s) == 0 {
+		return []byte("%00")
+	}
+	if !HasSeparator(s) {
+		return s
+	}
+	const digits = "0123456789ABCDEF"
+	out := make([]byte, 0, len(s)+8)
+	for _, c := range s {
+		if isSeparator(c) {
+			out = append(out, '%', digits[c>>4], digits[c&15])
+		} else {
+			out = append(out, c)
+		}
+	}
+	return out
+}

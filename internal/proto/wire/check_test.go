@@ -34,3 +34,26 @@ func TestValidField(t *testing.T) {
 		}
 	}
 }
+
+// TestParserLimitsSubjects: a raised MaxControlLine does not raise the limit for subjects.
+func TestParserLimitsSubjects(t *testing.T) {
+	longest := strings.Repeat("s", subject.LenMax)
+	for words, want := range map[string]error{longest + " " + longest: nil, longest + "s": ErrSubject, "a\t" + longest + "s": ErrReply} {
+		for _, line := range []string{"PUB " + words + " 1", "HPUB " + words + " 1 1"} {
+			p := Parser{MaxControlLine: 1 << 20, MaxPayload: -1}
+			if _, _, err := p.Next([]byte(line + "\r\nx\r\n")); err != want {
+				t.Errorf("%.20q: %v, want %v", line, err, want)
+			}
+		}
+	}
+}
+
+func TestComposeEscapesSubjects(t *testing.T) {
+	for subj, want := range map[string]string{"a.b%\f": "a.b%\f", "s\r\nSECOND LINE\t": "s%0D%0ASECOND%20LINE%09", "": "%00"} {
+		var m Msg
+		m.Compose(nil, []byte(subj), nil, nil, []byte("x"))
+		if got := string(m.Append(nil, "1")); got != "MSG "+want+" 1 1\r\nx\r\n" {
+			t.Errorf("%q is delivered as %q", subj, got)
+		}
+	}
+}

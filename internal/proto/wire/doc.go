@@ -6,7 +6,7 @@
 //
 // Concurrency: a Parser belongs to the goroutine that reads the connection. Invariants: the operations do not depend on
 // how the bytes were split into reads; the fields of an operation share the memory of the caller's buffer, and are
-// valid until the next call; no input causes a panic or an allocation.
+// valid until the next call; no input to a Parser causes a panic or an allocation.
 //
 // Source: https://docs.nats.io/reference/reference-protocols/nats-protocol. Cases that it leaves open follow recordings
 // of nats-server 2.15.2.

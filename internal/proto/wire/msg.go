@@ -1,6 +1,10 @@
 package wire
 
-import "strconv"
+import (
+	"strconv"
+
+	"dunlin/internal/proto/subject"
+)
 
 // Msg is a published message that can be written to any number of subscribers. It does not own the memory of its
 // fields, which are valid until the delivery returns.
@@ -102,6 +106,9 @@ func AppendTail(dst, reply []byte, header, total int) []byte {
 }
 
 // Compose fills m from separate parts. It writes the tail to the start of dst and returns the extended slice.
+//
+// Every message that a server makes itself passes through here, with subjects from stored messages, headers and
+// transforms. So subj is escaped if it would break the line.
 func (m *Msg) Compose(dst, subj, reply, header, payload []byte) []byte {
 	return m.ComposeBehind(dst[:0], subj, reply, header, payload)
 }
@@ -118,7 +125,7 @@ func (m *Msg) ComposeBehind(dst, subj, reply, header, payload []byte) []byte {
 	dst = append(append(dst, header...), payload...)
 	end := len(dst)
 	dst = append(dst, crlf...)
-	*m = Msg{Subject: subj, Reply: reply, Tail: dst[from:], Body: dst[at:end], Header: len(header)}
+	*m = Msg{Subject: subject.Escape(subj), Reply: reply, Tail: dst[from:], Body: dst[at:end], Header: len(header)}
 	return dst
 }
 

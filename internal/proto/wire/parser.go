@@ -3,6 +3,8 @@ package wire
 import (
 	"bytes"
 	"encoding/json"
+
+	"dunlin/internal/proto/subject"
 )
 
 // Op is the kind of an operation.
@@ -203,12 +205,12 @@ func (p *Parser) line(buf []byte, n int, blank bool) (args []byte, end int, err 
 }
 
 // split splits args at spaces into at most len(into) words. It returns the number of words, which is larger than
-// len(into) if there are too many. As in nats-server, a CR within the line is a space for SUB and UNSUB (cr), but part
-// of a word for PUB and HPUB.
-func split(args []byte, into [][]byte, cr bool) (n int) {
+// len(into) if there are too many. A CR within the line is a space, as it is for the clients and servers that will
+// read these words.
+func split(args []byte, into [][]byte) (n int) {
 	start := -1
 	for i := 0; i <= len(args); i++ {
-		if i < len(args) && !isBlank(args[i]) && !(cr && args[i] == '\r') {
+		if i < len(args) && !isBlank(args[i]) && args[i] != '\r' {
 			if start < 0 {
 				start = i
 			}
@@ -306,7 +308,7 @@ func (p *Parser) pub(buf []byte) (Op, int, error) {
 		if b := bytes.IndexByte(word, ' '); b > 0 {
 			reply, word = word[:b], word[b+1:]
 		}
-		if size := Number(word); size >= 0 && bytes.IndexByte(args, '\t') < 0 {
+		if size := Number(word); size >= 0 && !subject.HasSeparator(args[:a]) && (reply == nil || !subject.HasSeparator(reply)) {
 			m.Subject, m.Reply, m.Header = args[:a], reply, 0
 			tail := end - len(args) - 2 + a + 1
 			if reply == nil { // reply subjects rarely repeat
@@ -316,7 +318,7 @@ func (p *Parser) pub(buf []byte) (Op, int, error) {
 		}
 	}
 	var w [3][]byte
-	n := split(args, w[:], false)
+	n := split(args, w[:])
 	if n < 2 || n > 3 {
 		return OpNone, 0, ErrPubArgs
 	}
@@ -356,7 +358,7 @@ func (p *Parser) hpub(buf []byte) (Op, int, error) {
 		return OpNone, 0, ErrNoHeaders
 	}
 	var w [4][]byte
-	n := split(args, w[:], false)
+	n := split(args, w[:])
 	if n < 3 || n > 4 {
 		return OpNone, 0, ErrHPubArgs
 	}
@@ -371,7 +373,7 @@ func (p *Parser) hpub(buf []byte) (Op, int, error) {
 		m.Reply = w[1]
 		words += len(w[1])
 	}
-	if words+n-1 == len(args) && buf[end-2] == '\r' && header > 0 && bytes.IndexByte(args, '\t') < 0 {
+	if words+n-1 == len(args) && buf[end-2] == '\r' && header > 0 && onlySpaces(args) {
 		begin := end - len(args) - 2
 		tail := begin + len(w[0]) + 1
 		if n == 3 {
@@ -384,6 +386,11 @@ func (p *Parser) hpub(buf []byte) (Op, int, error) {
 	}
 	p.respell(w[1:n])
 	return p.body(buf, end, -1, size)
+}
+
+// onlySpaces reports whether args has no separators other than spaces.
+func onlySpaces(args []byte) bool {
+	return bytes.IndexByte(args, '\t') < 0 && bytes.IndexByte(args, '\r') < 0
 }
 
 // respell starts p.tail with words in the format of a MSG line. Numbers keep their leading zeros.
@@ -403,6 +410,11 @@ func (p *Parser) respell(words [][]byte) {
 func (p *Parser) body(buf []byte, end, tail, size int) (Op, int, error) {
 	if p.MaxPayload >= 0 && size > p.MaxPayload {
 		return OpNone, 0, ErrMaxPayload
+	}
+	if end > subject.LenMax { // MaxControlLine may allow more than other servers can read
+		if err := Check(p.Msg.Subject, p.Msg.Reply, size, -1); err != nil {
+			return OpNone, 0, err
+		}
 	}
 	total := end + size + 2
 	if len(buf) < total {
@@ -444,7 +456,7 @@ func (p *Parser) sub(buf []byte) (Op, int, error) {
 		return OpNone, 0, err
 	}
 	var w [3][]byte
-	switch split(args, w[:], true) {
+	switch split(args, w[:]) {
 	case 2:
 		p.Subject, p.Queue, p.Sid = w[0], nil, w[1]
 	case 3:
@@ -465,7 +477,7 @@ func (p *Parser) unsub(buf []byte) (Op, int, error) {
 		return OpNone, 0, err
 	}
 	var w [2][]byte
-	switch split(args, w[:], true) {
+	switch split(args, w[:]) {
 	case 1:
 		p.Max = -1
 	case 2:
