@@ -11,6 +11,9 @@ import (
 // Apply appends what the transform makes of subj to dst, and returns the extended slice. If subj does not match the
 // transform's source, it returns dst unchanged, and false. rnd determines the result of random(n); all 64 bits should
 // be random.
+//
+// A destination that repeats wildcards can make megabytes of one subject. Apply stops once functions have added more than
+// growthMax bytes, so the result is then too long for any subject, and incomplete.
 func (t *Transform) Apply(dst, subj []byte, rnd uint64) ([]byte, bool) {
 	if !t.matches(subj) {
 		return dst, false
@@ -42,8 +45,15 @@ func (t *Transform) matches(subj []byte) bool {
 
 func isOneToken(token []byte) bool { return len(token) > 0 && !subject.IsRest(token) }
 
+// growthMax is more than any stream can store as a subject.
+const growthMax = 1 << 16
+
 func (t *Transform) apply(dst, subj []byte, rnd uint64) []byte {
+	end := len(dst) + len(subj) + t.size + growthMax
 	for i := range t.ops {
+		if len(dst) > end {
+			return dst
+		}
 		if i > 0 {
 			dst = append(dst, '.')
 		}

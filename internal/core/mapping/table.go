@@ -139,6 +139,7 @@ func (s *scope) add(weight uint8, to *Transform) bool {
 //
 // If a rule names its own source as a destination and distributes less than a hundred percent, the remainder is dropped
 // on purpose, to simulate message loss: then mapped is true and nothing is appended. Such a message is not delivered.
+// Nor is one whose new subject would be longer than subject.LenMax.
 func (t *Table) Map(dst, subj []byte, rnd uint64, cluster string) (out []byte, mapped bool) {
 	e := t.rule(subj)
 	if e == nil {
@@ -147,7 +148,10 @@ func (t *Table) Map(dst, subj []byte, rnd uint64, cluster string) (out []byte, m
 	draw := uint8(rnd % 100)
 	for _, d := range e.destinations(cluster) {
 		if draw < d.below {
-			return d.to.apply(dst, subj, rnd), true
+			if out = d.to.apply(dst, subj, rnd); len(out)-len(dst) > subject.LenMax {
+				out = out[:len(dst)]
+			}
+			return out, true
 		}
 	}
 	return dst, e.listed

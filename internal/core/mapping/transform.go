@@ -18,6 +18,7 @@ type Transform struct {
 	ops     []op // joined by '.'
 	rest    bool // source and destination end in '>': what it matched is appended
 	before  int  // tokens of source before its '>'
+	size    int  // bytes of the destination
 }
 
 type kind uint8
@@ -102,7 +103,7 @@ func NewTransform(source, destination string) (*Transform, error) {
 		return nil, err
 	}
 	src := strings.Split(source, ".")
-	t := &Transform{source: source, literal: subject.IsLiteral(source)}
+	t := &Transform{source: source, literal: subject.IsLiteral(source), size: len(destination)}
 	t.rest = src[len(src)-1] == ">"
 	if t.rest {
 		t.before = len(src) - 1

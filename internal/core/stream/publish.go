@@ -7,9 +7,14 @@ import (
 
 	"dunlin/internal/base/packed"
 	"dunlin/internal/proto/jsapi"
+	"dunlin/internal/proto/subject"
 )
 
 const headerMax = 1<<16 - 1
+
+// SubjectMax is the longest subject that a store can hold. Entrances accept much less, but a transform can make more of
+// it, and commands that are already in a log must keep their effect.
+const SubjectMax = 1<<16 - 1
 
 // Common errors of publishers, with their texts filled in.
 var (
@@ -17,6 +22,7 @@ var (
 	errMaxBytes = jsapi.ErrStreamStoreFailed.With("maximum bytes exceeded")
 	errMaxPer   = jsapi.ErrStreamStoreFailed.With("maximum messages per subject exceeded")
 	errNoRollup = jsapi.ErrStreamRollupFailed.With("rollup not permitted")
+	errSubject  = jsapi.ErrStreamGeneral.With("the subject is too long to be stored; check the subject transforms")
 )
 
 // publish stores one message, or returns why not.
@@ -195,6 +201,9 @@ func (m *Machine) rollupAllowed(f *fields) *jsapi.Error {
 
 // put stores a message whose headers, in m.fields, are valid.
 func (m *Machine) put(subject, header, body []byte) (uint64, *jsapi.Error, error) {
+	if len(subject) > SubjectMax {
+		return 0, errSubject, nil
+	}
 	if len(header) > headerMax { // its id could not be remembered either
 		return 0, jsapi.ErrStreamHeaderExceedsMaximum, nil
 	}
@@ -362,7 +371,7 @@ func (m *Machine) full(subject, header, body []byte) (*jsapi.Error, error) {
 func (m *Machine) addRepublish(msg Message, last uint64) {
 	from := len(m.scratch)
 	to, ok := m.republish.Apply(m.scratch, msg.Subject, msg.Seq)
-	if !ok {
+	if !ok || len(to)-from > subject.LenMax {
 		return
 	}
 	m.scratch = append(to, msg.Subject...)

@@ -141,6 +141,9 @@ func (m *Machine) passes(subject, header, body []byte) (*jsapi.Error, error) {
 		}
 		header = m.longer(f, header)
 	}
+	if len(subject) > SubjectMax {
+		return errSubject, nil
+	}
 	if len(header) > headerMax {
 		return jsapi.ErrStreamHeaderExceedsMaximum, nil
 	}

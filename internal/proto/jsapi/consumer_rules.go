@@ -417,7 +417,7 @@ func consumerFilters(c *ConsumerConfig, _ *ConsumerScope) *Error {
 		case f == "":
 			return ErrConsumerEmptyFilter
 		case !subject.Valid(f):
-			return invalid("invalid subject")
+			return invalidSubject(f)
 		}
 		for _, before := range c.FilterSubjects[:i] {
 			if subject.Covers(f, before) || subject.Covers(before, f) {

@@ -114,6 +114,24 @@ func invalid(format string, args ...any) *Error {
 	return ErrStreamInvalidConfig.With(fmt.Sprintf(format, args...))
 }
 
+// invalidSubject is the error for a subject or filter that is not subject.Valid.
+func invalidSubject(s string) *Error {
+	if len(s) > subject.LenMax {
+		return invalid("invalid subject: %v", errTooLong)
+	}
+	return invalid("invalid subject")
+}
+
+var errTooLong = fmt.Errorf("a subject may have at most %d bytes", subject.LenMax)
+
+// checkDestination reports what is wrong with a transform whose source is valid.
+func (s *StreamScope) checkDestination(source, destination string) error {
+	if len(destination) > subject.LenMax {
+		return errTooLong
+	}
+	return s.Transform(source, destination)
+}
+
 // SameStream reports whether a new request matches the existing stream.
 func SameStream(a, b *StreamConfig) bool {
 	x, y := *a, *b
@@ -327,7 +345,7 @@ func streamSubjects(c *StreamConfig, _ *StreamScope) *Error {
 	}
 	for i, s := range c.Subjects {
 		if !subject.Valid(s) {
-			return invalid("invalid subject")
+			return invalidSubject(s)
 		}
 		for _, before := range c.Subjects[:i] {
 			if subject.Overlap(before, s) {
@@ -366,7 +384,7 @@ func streamRepublish(c *StreamConfig, scope *StreamScope) *Error {
 			return invalid("stream configuration for republish destination forms a cycle")
 		}
 	}
-	if r.Destination != "" && (!subject.Valid(r.Source) || scope.Transform(r.Source, r.Destination) != nil) {
+	if r.Destination != "" && (!subject.Valid(r.Source) || scope.checkDestination(r.Source, r.Destination) != nil) {
 		return invalid("stream configuration for republish with transform from '%s' to '%s' not valid", r.Source, r.Destination)
 	}
 	return nil
@@ -390,7 +408,7 @@ func checkTransform(t SubjectTransform, scope *StreamScope, source, destination 
 	if t.Source == "" {
 		t.Source = ">"
 	}
-	if err := scope.Transform(t.Source, t.Destination); err != nil {
+	if err := scope.checkDestination(t.Source, t.Destination); err != nil {
 		return destination.With(err)
 	}
 	return nil
