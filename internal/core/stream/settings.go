@@ -13,6 +13,10 @@ import (
 // seqMax is the highest first sequence that users may set: it leaves enough sequences for messages.
 const seqMax = 1 << 63
 
+// LastSeqMax is the highest sequence that is taken from an archive or another stream. No real stream reaches it, and
+// counting on from it cannot overflow.
+const LastSeqMax = seqMax + 1<<62
+
 // Rules counts the changes in what commands do. A log must lead to the results that its publishers were given, even if
 // a newer server reads it, so a machine follows the rules of its last KindSettings. A server that finds an older number
 // proposes the settings again.

@@ -26,7 +26,7 @@ func (s *Source) copy(now int64, command []byte, q *Queue, m *message) []byte {
 		subj, reply, ok = jsapi.CutRelayed(reply)
 	}
 	from, found := jsapi.ParseAckAddress(reply)
-	if !ok || !found || from.ConsumerSeq < s.next {
+	if !ok || !found || from.StreamSeq > stream.LastSeqMax || from.ConsumerSeq < s.next {
 		return command
 	}
 	if from.ConsumerSeq > s.next {
@@ -152,7 +152,7 @@ func (s *Source) status(now int64, reply, header []byte) {
 			s.err = nil
 		}
 	}
-	if len(stalled) == 0 {
+	if !subject.Fits(stalled) {
 		return
 	}
 	if s.stalls++; s.stalls == stallsMax {

@@ -8,6 +8,7 @@ import (
 	"dunlin/internal/core/sublist"
 	"dunlin/internal/engine/local"
 	"dunlin/internal/proto/jsapi"
+	"dunlin/internal/proto/subject"
 	"dunlin/internal/proto/wire"
 )
 
@@ -145,6 +146,10 @@ func (s *Source) answered(reply, identity string, a *jsapi.ConsumerResponse) {
 			return
 		}
 		deliver = c.DeliverSubject // the other account may export it under another name
+	}
+	if !subject.ValidLiteral(deliver) || identity != "" && !subject.Fits(identity) { // any client may have answered
+		s.refused(now, jsapi.ErrSourceConsumerSetupFailed.With("the answer has an invalid deliver subject or stream identity"))
+		return
 	}
 	if identity != "" && !s.mirror {
 		if s.at.Ident != "" && s.at.Ident != identity {

@@ -315,3 +315,25 @@ func TestLargeMessagesAreNotProposedTogether(t *testing.T) {
 		}
 	})
 }
+
+// TestInvalidAnswers: any client may answer in place of the other stream's server. What it sends must not become a
+// subscription, a subject or a header field.
+func TestInvalidAnswers(t *testing.T) {
+	play(t, jsapi.StreamSource{Name: "O"}, func(b *bench) {
+		for _, c := range [][2]string{{"a b c", ""}, {"a..b", ""}, {">", ""}, {strings.Repeat("s", 70_000), ""}, {"to", "id\nNats-Rollup: all"}} {
+			m, config := b.request()
+			config.DeliverSubject = c[0]
+			m.Respond(wire.SetField(nil, nil, jsapi.HdrStreamIdentity, []byte(c[1])), jsapi.Encode(&jsapi.ConsumerResponse{ConsumerInfo: &jsapi.ConsumerInfo{Config: &config}}))
+			b.turn()
+			if err := b.source.Info().Error; err == nil || !strings.Contains(err.Description, "invalid deliver subject") {
+				t.Errorf("%.20q: %v", c, err)
+			}
+		}
+		to := b.accept()
+		b.deliver(to, 1, 1<<64-1)
+		b.status(to, "", jsapi.HdrConsumerStalled+": a b\r\n")
+		if len(b.proposed)+len(b.after) > 0 {
+			t.Errorf("%d commands, %d answers to flow control", len(b.proposed), len(b.after))
+		}
+	})
+}

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"dunlin/internal/proto/jsapi"
+	"dunlin/internal/proto/subject"
 )
 
 // The new side mirrors a stream of the old one. The two sides cannot reach each other, so their messages pass through
@@ -35,7 +36,7 @@ func (m *migration) startRelay() {
 // relayRequest forwards a request for a consumer, and subscribes to the messages that it will deliver.
 func (m *migration) relayRequest(msg *rawMsg) {
 	var q jsapi.CreateConsumerRequest
-	if err := json.Unmarshal(msg.content[msg.headerSize:], &q); err == nil && q.Config.DeliverSubject != "" {
+	if err := json.Unmarshal(msg.content[msg.headerSize:], &q); err == nil && subject.ValidLiteral(q.Config.DeliverSubject) {
 		if stop := m.relays[q.Stream]; stop != nil {
 			stop()
 		}

@@ -14,6 +14,7 @@ import (
 	"sync/atomic"
 
 	"dunlin/internal/ops/remote"
+	"dunlin/internal/proto/subject"
 )
 
 // messageMax limits the size of a message. API responses may be longer than what clients may publish.
@@ -68,7 +69,8 @@ func (t *tap) readOperation() error {
 		return err
 	}
 	t.op.Write(line)
-	words := strings.Fields(string(line))
+	// Other white space can be part of a subject, and so can a CR in nats-server.
+	words := strings.FieldsFunc(strings.TrimRight(string(line), "\r\n"), func(r rune) bool { return r == ' ' || r == '\t' })
 	if len(words) > 0 && strings.EqualFold(words[0], "MSG") {
 		words = slices.Insert(words, len(words)-1, "0")
 	} else if len(words) == 0 || !strings.EqualFold(words[0], "HMSG") {
@@ -91,7 +93,7 @@ func (t *tap) readOperation() error {
 		return errors.New("the server sends a message that is longer than it says")
 	}
 	if handle, ok := t.handlers.Load(words[2]); ok {
-		m := rawMsg{subject: words[1], content: content, headerSize: headerSize}
+		m := rawMsg{subject: string(subject.Escape([]byte(words[1]))), content: content, headerSize: headerSize}
 		if n == 6 {
 			m.reply = words[3]
 		}

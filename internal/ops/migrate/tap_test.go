@@ -39,6 +39,7 @@ func TestTapSplitsOperations(t *testing.T) {
 		"MSG a 1 18\r\nMSG a relay1 0\r\n\r\n\r\n" // a payload that looks like an operation
 	for input, want := range map[string]string{
 		"MSG a relay1 5\r\nhello\r\n":                            "PUB a 5\r\nhello\r\n",
+		"MSG a\u00a0b\rc relay1 0\r\n\r\n":                       "PUB a\u00a0b%0Dc 0\r\n\r\n",
 		"msg a relay1 r 0\r\n\r\n":                               "PUB a r 0\r\n\r\n",
 		"HMSG a relay1 12 17\r\nNATS/1.0\r\n\r\nhello\r\n":       "HPUB a 12 17\r\nNATS/1.0\r\n\r\nhello\r\n",
 		"HMSG a relay1 r 21 21\r\nNATS/1.0 100 Flow\r\n\r\n\r\n": "HPUB a r 21 21\r\nNATS/1.0 100 Flow\r\n\r\n\r\n",
