@@ -179,7 +179,7 @@ func streamBounds(o *Options) jetstream.Limits {
 		memory = ownMemory() / 4 * 3
 	}
 	return jetstream.Limits{
-		MaxMemory: memory, MaxStorage: j.MaxStorage,
+		MaxMemory: memory, MaxStorage: j.MaxStorage, Payload: int(o.MaxPayload),
 		Duplicates: j.DuplicateWindow, AckPending: j.MaxAckPending, RequestBatch: j.MaxRequestBatch, Consumers: max(0, j.MaxConsumers), Replicated: max(0, j.MaxHAAssets),
 		Batching: jetstream.Batching{Open: j.Batches.MaxPerStream, Total: j.Batches.MaxTotal, Msgs: j.Batches.MaxMsgs, Timeout: j.Batches.Timeout},
 	}

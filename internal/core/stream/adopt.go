@@ -27,14 +27,18 @@ func (m *Machine) Adopt(msg *Message) error {
 		return nil
 	}
 	f := &m.fields
-	f.read(msg.Header)
+	if f.read(msg.Header); f.is(msgID) && len(f.value[msgID]) > headerMax { // no publisher could repeat it
+		f.drop(msgID)
+	}
 	if f.is(streamSource) {
 		m.adoptSource(f.text(streamSource))
 	} else if f.is(msgID) {
 		m.lastMsgID = append(m.lastMsgID, f.value[msgID]...)
 	}
 	if f.is(msgID) && msg.Time > m.now-int64(m.config.Duplicates) {
-		m.ids.add(f.value[msgID], msg.Seq, msg.Time)
+		if _, known := m.ids.find(f.value[msgID]); !known {
+			m.ids.add(f.value[msgID], msg.Seq, min(msg.Time, m.now)) // an id from the future would keep all later ones
+		}
 	}
 	if f.is(ttl) && m.config.AllowMsgTTL {
 		if seconds, ok := lifetime(f.value[ttl]); ok && seconds != forever {

@@ -41,15 +41,18 @@ var (
 const (
 	bufferBytes = 256 << 10
 	growBytes   = 1 << 20 // long items are read in steps of this size
-	bodyMax     = 1 << 30
+	trailerMax  = 1 << 20 // padding after the end
 )
 
 // Read reads an archive in either format, to its end.
-func Read(from io.Reader, h Handler) error { return read(s2.NewReader(from), h) }
+func Read(from io.Reader, h Handler, limits Limits) error {
+	b := &budget{Limits: limits, from: from}
+	return read(s2.NewReader(b), h, b)
+}
 
 // read reads the decompressed archive.
-func read(from io.Reader, h Handler) error {
-	r := &reader{Reader: bufio.NewReaderSize(from, bufferBytes)}
+func read(from io.Reader, h Handler, b *budget) error {
+	r := &reader{Reader: bufio.NewReaderSize(from, bufferBytes), budget: b}
 	magic, err := r.Peek(len(entryMagic))
 	if err != nil && !errors.Is(err, io.EOF) {
 		return err
@@ -57,10 +60,14 @@ func read(from io.Reader, h Handler) error {
 	if string(magic) == entryMagic {
 		err = r.readEntries(h)
 	} else {
-		err = readFolder(r.Reader, h)
+		err = readFolder(r.Reader, h, b)
 	}
-	if err == nil { // the rest must be empty, but complete
-		_, err = io.Copy(io.Discard, r)
+	if err != nil {
+		return err
+	}
+	rest, err := io.Copy(io.Discard, io.LimitReader(r, trailerMax)) // it has no meaning, but must be complete
+	if rest == trailerMax {
+		return damaged("it continues after its end")
 	}
 	return err
 }
@@ -68,7 +75,9 @@ func read(from io.Reader, h Handler) error {
 // reader reads numbers and byte strings.
 type reader struct {
 	*bufio.Reader
-	buf []byte
+	buf      []byte
+	budget   *budget
+	sawState bool
 }
 
 // fill reads n bytes into buf, which only grows as data arrives.
@@ -83,6 +92,21 @@ func (r *reader) fill(n int) error {
 		r.buf = append(r.buf, make([]byte, min(n-from, max(growBytes, from)))...)
 		if err := readFull(r, r.buf[from:]); err != nil {
 			return cut(err)
+		}
+	}
+	return nil
+}
+
+// fillConsumer is fill for a part of a consumer. cost estimates the memory that a piece of it will take.
+func (r *reader) fillConsumer(n int64, cost func([]byte) int) error {
+	for r.buf = r.buf[:0]; int64(len(r.buf)) < n; {
+		from := len(r.buf)
+		r.buf = append(r.buf, make([]byte, min(n-int64(from), growBytes))...)
+		if err := readFull(r, r.buf[from:]); err != nil {
+			return cut(err)
+		}
+		if err := r.budget.spend(cost(r.buf[from:])); err != nil {
+			return err
 		}
 	}
 	return nil

@@ -58,7 +58,7 @@ func TestReadsBackupsOfNatsServer(t *testing.T) {
 				t.Fatal(err)
 			}
 			got, golden := new(list), strings.TrimSuffix(name, "s2")+"txt"
-			if err := Read(bytes.NewReader(data), got); err != nil {
+			if err := Read(bytes.NewReader(data), got, Limits{}); err != nil {
 				t.Fatal(err)
 			}
 			if *update {
@@ -78,7 +78,7 @@ func TestReadsBackupsOfNatsServer(t *testing.T) {
 				t.Fatal(err)
 			}
 			for cut := 0; cut < len(plain); cut += 1 + len(plain)/300 {
-				if err := read(bytes.NewReader(plain[:cut]), new(list)); err == nil {
+				if err := read(bytes.NewReader(plain[:cut]), new(list), new(budget)); err == nil {
 					t.Fatalf("the first %d of %d bytes are taken for a whole archive", cut, len(plain))
 				}
 			}
@@ -108,7 +108,7 @@ func TestWritesWhatNatsServerWrites(t *testing.T) {
 	}
 	var out bytes.Buffer
 	c := &copying{Writer: NewWriter(&out, time.Unix(0, 1798087132070730685))}
-	if err := Read(bytes.NewReader(data), c); err != nil {
+	if err := Read(bytes.NewReader(data), c, Limits{}); err != nil {
 		t.Fatal(err)
 	}
 	if err := c.Close(); err != nil {
@@ -135,6 +135,6 @@ func FuzzRead(f *testing.F) {
 		f.Add(plain)
 	}
 	f.Fuzz(func(t *testing.T, plain []byte) {
-		_ = read(bytes.NewReader(plain), new(list)) // it must end, and not panic
+		_ = read(bytes.NewReader(plain), new(list), new(budget)) // it must end, and not panic
 	})
 }

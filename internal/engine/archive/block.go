@@ -31,14 +31,19 @@ const (
 
 func (f *folder) readBlock(left int64) error {
 	for left > 0 {
-		head, err := f.in.Peek(4)
+		head, err := f.in.Peek(recordHead)
 		if err != nil {
 			return err
 		}
 		length := binary.LittleEndian.Uint32(head)
 		header := length&withHeader != 0
-		if length &^= withHeader; length < recordMin || int64(length) > left || length > bodyMax {
+		if length &^= withHeader; length < recordMin || int64(length) > left {
 			return damaged("a message has %d bytes", length)
+		}
+		seq := binary.LittleEndian.Uint64(head[4:]) &^ (isErased | isRemoval)
+		size := max(0, int64(length)-recordMin-int64(binary.LittleEndian.Uint16(head[20:])))
+		if err := f.in.budget.checkMessage(seq, uint64(size)); err != nil {
+			return err
 		}
 		if err := f.in.fill(int(length)); err != nil {
 			return err

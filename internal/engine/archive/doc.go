@@ -16,7 +16,7 @@
 //
 // # Invariants
 //
-//   - Memory does not depend on the length of an archive, only on its longest message and consumer.
+//   - Memory depends on the [Limits], not on the length of an archive or on the lengths that it states.
 //   - A length in an archive takes up no memory before that many bytes have been read.
 //   - Reading only succeeds if it reaches the end of the archive.
 package archive

@@ -45,36 +45,67 @@ func (r *reader) readEntries(h Handler) error {
 	last := uint64(0)
 	for {
 		e, err := r.entry()
-		if err != nil || e == (entry{}) {
-			return err
-		}
-		if err := r.fill(e.name + e.header + e.payload); err != nil {
-			return err
-		}
-		name, header, payload := r.buf[:e.name:e.name], r.buf[e.name:e.name+e.header:e.name+e.header], r.buf[e.name+e.header:]
 		switch {
+		case err != nil || e == (entry{}):
+			return err
+		case e.seq == 0:
+			err = r.readDescription(h, e)
 		case e.seq > last:
 			last = e.seq
-			err = h.Message(&stream.Message{Seq: e.seq, Time: e.time, Subject: name, Header: header, Body: payload})
-		case e.seq > 0:
-			return damaged("message %d follows message %d", e.seq, last)
-		case string(name) == stateEntry:
-			var s jsapi.StreamState
-			if err = json.Unmarshal(payload, &s); err == nil {
-				err = h.State(&s)
-			}
-		case strings.HasPrefix(string(name), consumerPrefix):
-			var c *Consumer
-			if c, err = parseConsumer(string(name[len(consumerPrefix):]), payload); err == nil {
-				err = h.Consumer(c)
-			}
+			err = r.readMessage(h, e)
 		default:
-			return damaged("it has an unknown entry %q", name)
+			err = damaged("message %d follows message %d", e.seq, last)
 		}
 		if err != nil {
 			return err
 		}
 	}
+}
+
+func (r *reader) readMessage(h Handler, e entry) error {
+	if err := r.budget.checkMessage(e.seq, uint64(e.header+e.payload)); err != nil {
+		return err
+	}
+	if err := r.fill(e.name + e.header + e.payload); err != nil {
+		return err
+	}
+	body := e.name + e.header
+	return h.Message(&stream.Message{Seq: e.seq, Time: e.time, Subject: r.buf[:e.name:e.name], Header: r.buf[e.name:body:body], Body: r.buf[body:]})
+}
+
+// readDescription reads the state or a consumer.
+func (r *reader) readDescription(h Handler, e entry) error {
+	if err := r.fill(e.name); err != nil {
+		return err
+	}
+	name := string(r.buf)
+	consumer, isConsumer := strings.CutPrefix(name, consumerPrefix)
+	switch {
+	case e.header > 0 || !isConsumer && name != stateEntry:
+		return damaged("it has an unknown entry %.64q", name)
+	case isConsumer:
+		if err := r.fillConsumer(int64(e.payload), costOfJSON); err != nil {
+			return err
+		}
+		c, err := parseConsumer(consumer, r.buf)
+		if err != nil {
+			return err
+		}
+		return h.Consumer(c)
+	case r.sawState:
+		return damaged("it has a second state")
+	case e.payload > stateMax:
+		return damaged("its state has %d bytes", e.payload)
+	}
+	r.sawState = true
+	if err := r.fill(e.payload); err != nil {
+		return err
+	}
+	var s jsapi.StreamState
+	if err := json.Unmarshal(r.buf, &s); err != nil {
+		return err
+	}
+	return h.State(&s)
 }
 
 func (r *reader) entry() (e entry, err error) {

@@ -27,7 +27,6 @@ const (
 	consumersFolder = "obs/"
 	configFile      = "meta.inf"
 	positionsFile   = "o.dat"
-	smallMax        = 64 << 20 // for files that are read at once
 )
 
 // folder reads the older format.
@@ -49,8 +48,8 @@ func (e endless) Read(b []byte) (int, error) {
 	return n, err
 }
 
-func readFolder(from io.Reader, h Handler) error {
-	f := folder{to: h, in: reader{Reader: bufio.NewReaderSize(nil, bufferBytes)}}
+func readFolder(from io.Reader, h Handler, b *budget) error {
+	f := folder{to: h, in: reader{Reader: bufio.NewReaderSize(nil, bufferBytes), budget: b}}
 	files := tar.NewReader(endless{from})
 	for {
 		file, err := files.Next()
@@ -71,7 +70,7 @@ func (f *folder) read(file *tar.Header) error {
 	name := file.Name
 	known := name == configFile || strings.HasPrefix(name, "meta.") || strings.HasPrefix(name, messagesPrefix) || strings.HasPrefix(name, consumersFolder)
 	if file.Typeflag != tar.TypeReg || !known || strings.Contains(name, "..") {
-		return damaged("it has an unknown file %q", name)
+		return damaged("it has an unknown file %.64q", name)
 	}
 	if name == indexFile {
 		return f.readIndex(file.Size)
@@ -84,29 +83,25 @@ func (f *folder) read(file *tar.Header) error {
 		return nil
 	}
 	name, rest, ok = strings.Cut(rest, "/")
-	if !ok || name == "" {
-		return damaged("it has an unknown file %q", file.Name)
+	if !ok || name == "" || len(name) > nameMax {
+		return damaged("it has an unknown file %.64q", file.Name)
 	}
 	return f.readConsumer(name, rest, file.Size)
-}
-
-// small reads a whole file.
-func (f *folder) small(size int64) ([]byte, error) {
-	if size > smallMax {
-		return nil, damaged("a file has %d bytes", size)
-	}
-	err := f.in.fill(int(size))
-	return f.in.buf, err
 }
 
 func (f *folder) readConsumer(name, file string, size int64) error {
 	if file != configFile && file != positionsFile {
 		return nil
 	}
-	text, err := f.small(size)
+	cost := costOfPositions
+	if file == configFile {
+		cost = costOfJSON
+	}
+	err := f.in.fillConsumer(size, cost)
 	if err != nil {
 		return err
 	}
+	text := f.in.buf
 	if file == configFile {
 		if err := f.endConsumer(); err != nil {
 			return err

@@ -17,6 +17,7 @@ type Limits struct {
 	AckPending, RequestBatch int
 	Consumers                int // per stream, if neither it nor its account sets a limit
 	Replicated               int // how many streams with several replicas may be placed on a server
+	Payload                  int // max_payload, for messages that no client has published
 	Batching                 Batching
 }
 

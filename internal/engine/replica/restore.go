@@ -15,12 +15,19 @@ import (
 // checkpoint is written last: before that, [Open] would find nothing. It belongs to one goroutine.
 type Restoration struct {
 	*Replica
-	now  int64
-	over bool
+	now   int64
+	over  bool
+	leaps int // see leapsMax
 }
 
 // restoredAt is the command index in the checkpoint. The log continues after it.
 const restoredAt = 1
+
+// leapsMax limits how often the sequences of an archive may pass a multiple of 2^32. A segment spans no more, so one small
+// message after each leap would cost a file.
+const leapsMax = 1024
+
+var errSequence = fmt.Errorf("a sequence is out of range; expected at most %d", uint64(stream.LastSeqMax))
 
 // Restore begins restoring a stream in an empty folder.
 func Restore(o Options, now int64) (*Restoration, error) {
@@ -59,6 +66,15 @@ func (s *Restoration) configure(config *jsapi.StreamConfig) error {
 
 // Add stores the next message.
 func (s *Restoration) Add(m *stream.Message) error {
+	if m.Seq>>32 != s.Store.Last()>>32 {
+		s.leaps++
+	}
+	switch {
+	case m.Seq > stream.LastSeqMax:
+		return errSequence
+	case s.leaps > leapsMax:
+		return fmt.Errorf("the sequences have more than %d gaps of billions of messages", leapsMax)
+	}
 	if err := s.Machine.Adopt(m); err != nil {
 		return err
 	}
@@ -77,6 +93,9 @@ func (s *Restoration) Remove(first, last uint64) error {
 
 // AddConsumer creates a consumer that continues from positions.
 func (s *Restoration) AddConsumer(name string, saved *SavedConsumer, at *consumer.Positions) error {
+	if max(at.Delivered.Stream, at.Delivered.Consumer, at.Floor.Stream, at.Floor.Consumer) > stream.LastSeqMax {
+		return fmt.Errorf("consumer %q: %w", name, errSequence)
+	}
 	until := int64(0)
 	if p := saved.Config.PauseUntil; p != nil {
 		until = jsapi.Nanos(*p)
@@ -88,6 +107,9 @@ func (s *Restoration) AddConsumer(name string, saved *SavedConsumer, at *consume
 
 // Finish completes the restored stream with the state that it had. From then on, its limits apply.
 func (s *Restoration) Finish(first, last uint64, lastTime int64) error {
+	if last > stream.LastSeqMax {
+		return errSequence
+	}
 	if err := s.Remove(0, max(first, 1)-1); err != nil {
 		return err
 	}

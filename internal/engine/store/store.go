@@ -221,7 +221,10 @@ func (s *Store) room(seq uint64, size int) (*segment, error) {
 		} else if err != nil {
 			return nil, err
 		}
-		if likely = g.n; g.live == 0 {
+		if seq-g.base < 1<<32 { // otherwise it is not full, and the next one may get only one message
+			likely = g.n
+		}
+		if g.live == 0 {
 			s.dropSegment(n - 1)
 		}
 	}

@@ -23,9 +23,9 @@ type Options struct {
 // API answers the JetStream API for all accounts of a server.
 type API struct {
 	Options
-	member    *metagroup.Member // nil outside a cluster
-	creators  creators
-	restoring atomic.Int64 // the number of streams that are being restored
+	member   *metagroup.Member // nil outside a cluster
+	creators creators
+	restores restores
 
 	mu       sync.RWMutex
 	services map[string]*Service

@@ -17,6 +17,7 @@ import (
 	"dunlin/internal/engine/partition"
 	"dunlin/internal/engine/replica"
 	"dunlin/internal/proto/jsapi"
+	"dunlin/internal/proto/subject"
 	"dunlin/internal/proto/wire"
 )
 
@@ -34,16 +35,9 @@ const (
 	restoreSubject = "$JS.SNAPSHOT.RESTORE."
 	// chunkTimeout is how long a client may take to send the next chunk.
 	chunkTimeout = 30 * time.Second
-	// restoresMax is how many streams a server restores at the same time.
-	restoresMax = 64
-	// roomCheckBytes is the number of bytes after which to check again that there is enough room.
-	roomCheckBytes = 1 << 20
 )
 
-var (
-	errSilence  = fmt.Errorf("the client has sent nothing for %s", chunkTimeout)
-	errRestores = fmt.Errorf("this server is already restoring %d streams; try again later", restoresMax)
-)
+var errSilence = fmt.Errorf("the client has sent nothing for %s", chunkTimeout)
 
 // restoreJob is a stream that a client is sending.
 type restoreJob struct {
@@ -59,7 +53,8 @@ type restoreJob struct {
 
 	to      *replica.Restoration
 	found   *jsapi.StreamState // according to the archive
-	checkAt uint64             // the number of message bytes at which to check again that there is enough room
+	room    restoreRoom
+	escaped uint64 // messages whose subject was not valid
 	chunks  *io.PipeWriter
 	bytes   int64         // of chunks
 	silent  *time.Timer   // limits how long the client may take to send the next chunk
@@ -81,6 +76,7 @@ func (r *request) restoreStream() {
 		svc: s, state: q.State, by: r, who: r.requesterInfo(), begun: time.Now().UTC(), read: make(chan struct{}),
 		assignment: s.newStream(config), user: r.restorer(),
 	}
+	job.room = restoreRoom{svc: s, config: job.assignment.Config}
 	if config.Name != r.to.Stream {
 		r.fail(jsapi.ErrStreamMismatch)
 		return
@@ -122,12 +118,11 @@ func (job *restoreJob) check() *jsapi.Error {
 // begin creates the directory, and returns the subject for the chunks.
 func (job *restoreJob) begin() (subj string, err error) {
 	env := job.svc.Env
-	if job.svc.api.restoring.Add(1) > restoresMax {
-		job.svc.api.restoring.Add(-1)
-		return "", errRestores
+	if err := job.room.enter(); err != nil {
+		return "", err
 	}
 	if job.to, err = job.svc.api.Directory().Stage(job.assignment); err != nil {
-		job.svc.api.restoring.Add(-1)
+		job.room.leave()
 		return "", err
 	}
 	from, to := io.Pipe()
@@ -146,9 +141,9 @@ func (job *restoreJob) begin() (subj string, err error) {
 func (job *restoreJob) run(ctx context.Context, from *io.PipeReader) {
 	stop := context.AfterFunc(ctx, func() { from.CloseWithError(partition.ErrStopping) })
 	defer stop()
-	defer job.svc.api.restoring.Add(-1)
 	defer close(job.read)
-	if job.err = archive.Read(from, job); job.err == nil {
+	defer job.room.leave()
+	if job.err = withAdvice(archive.Read(from, job, job.room.limits())); job.err == nil {
 		job.err = job.end()
 	}
 	if job.err != nil {
@@ -222,7 +217,8 @@ func (job *restoreJob) create() error {
 	if err := job.check(); err != nil { // other streams may exist by now
 		return err
 	}
-	if err := job.checkRoom(); err != nil {
+	_, held := job.to.Store.Held()
+	if err := job.room.check(int64(held)); err != nil {
 		return err
 	}
 	return job.svc.create(job.assignment, job.near, job.to)
@@ -250,28 +246,15 @@ func (job *restoreJob) complete() {
 	}))
 }
 
-// checkRoom checks that the account and this server have enough room for what was read so far.
-func (job *restoreJob) checkRoom() error {
-	server, config := job.svc.Env.Quota, job.assignment.Config
-	_, bytes := job.to.Store.Held()
-	if left, limited := job.svc.Quota.Left(config); limited && int64(bytes) > left {
-		return jsapi.ErrAccountResourcesExceeded
-	}
-	if err := server.CheckRoom(config.Storage, int64(bytes)); err != nil {
-		return err
-	}
-	if job.to.Durable() && !server.Disk.Accepts() {
-		return jsapi.ErrStorageResourcesExceeded
-	}
-	job.checkAt = bytes + roomCheckBytes
-	return nil
-}
-
 // end completes the files.
 func (job *restoreJob) end() error {
 	state := job.found
 	if state == nil {
 		state = &job.state
+	}
+	if job.escaped > 0 {
+		job.svc.Env.Log.Warn(fmt.Sprintf("The backup of stream %q of account %q has %d messages whose subject is empty or contains a space or line break; they are restored with %%XX escapes",
+			job.assignment.Config.Name, job.svc.Account.Name, job.escaped))
 	}
 	return job.to.Finish(state.FirstSeq, state.LastSeq, jsapi.Nanos(state.LastTime))
 }
@@ -282,10 +265,16 @@ func (job *restoreJob) State(s *jsapi.StreamState) error {
 	return jsapi.CheckTimes(s)
 }
 
-// Message implements archive.Handler.
+// Message implements archive.Handler. A subject that no client could publish to is escaped: refusing it would cost the
+// whole backup.
 func (job *restoreJob) Message(m *stream.Message) error {
-	if _, bytes := job.to.Store.Held(); bytes >= job.checkAt {
-		if err := job.checkRoom(); err != nil {
+	if escaped := subject.Escape(m.Subject); len(escaped) != len(m.Subject) {
+		m.Subject = escaped
+		job.escaped++
+	}
+	_, held := job.to.Store.Held()
+	if job.room.grow(held, job.to.Store.Size(len(m.Subject), len(m.Header), len(m.Body))) {
+		if err := job.room.check(0); err != nil {
 			return err
 		}
 	}
@@ -308,6 +297,9 @@ func (job *restoreJob) Consumer(c *archive.Consumer) error {
 	if err := jsapi.CheckTimes(config); err != nil {
 		return fmt.Errorf("consumer %q: %w", c.Name, err)
 	}
+	if most := job.room.limits().MessageBytes; most > 0 && len(jsapi.Encode(config)) > most {
+		return fmt.Errorf("the configuration of consumer %q exceeds the maximum payload size; raise max_payload to restore this stream", c.Name)
+	}
 	scope := &jsapi.ConsumerScope{
 		Stream: job.assignment.Config, Clustered: job.svc.Env.Net != nil,
 		Others: func(yield func(*jsapi.ConsumerConfig) bool) {
@@ -317,6 +309,9 @@ func (job *restoreJob) Consumer(c *archive.Consumer) error {
 				}
 			}
 		},
+	}
+	if limits := job.svc.Limits().For(scope.Stream.Replicas); limits != nil {
+		scope.ConsumersMax = limits.MaxConsumers
 	}
 	if err := jsapi.CheckConsumer(config, scope); err != nil {
 		return fmt.Errorf("consumer %q: %w", c.Name, err)

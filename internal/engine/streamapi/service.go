@@ -30,6 +30,8 @@ type Service struct {
 	infos   sharedInfos
 	standby standby
 
+	restores restores
+
 	metaFence atomic.Pointer[sublist.Fence] // when this server last became the meta leader
 }
 

@@ -74,7 +74,7 @@ func (a *account) readPositions(ctx context.Context, stream string) (map[string]
 	}
 	defer b.stop()
 	list := positions{}
-	if err := archive.Read(&backupReader{backup: b, ctx: ctx}, list); err != nil && !errors.Is(err, errConsumersRead) {
+	if err := archive.Read(&backupReader{backup: b, ctx: ctx}, list, archive.Limits{}); err != nil && !errors.Is(err, errConsumersRead) {
 		return nil, err
 	}
 	return list, nil
