@@ -101,7 +101,7 @@ var limitKeys = []*key{
 		})},
 	{name: "max_subscriptions", alias: []string{"max_subs"}, takes: tInt, def: "no limit", doc: "Maximum number of subscriptions on one connection.", bind: opt(func(o *Options) any { return &o.MaxSubs })},
 	{name: "max_sub_tokens", alias: []string{"max_subscription_tokens"}, takes: tInt, def: "no limit", doc: "Maximum number of tokens in the subject of a subscription.", check: between(1, 255), bind: opt(func(o *Options) any { return &o.MaxSubTokens })},
-	{name: "max_control_line", takes: tInt, def: "4KB", reload: true, doc: "Longest protocol line of a client.", bind: opt(func(o *Options) any { return &o.MaxControlLine })},
+	{name: "max_control_line", takes: tInt, def: "4KB", reload: true, doc: "Longest protocol line of a client. A subject or queue name has at most 16 KiB in any case.", bind: opt(func(o *Options) any { return &o.MaxControlLine })},
 	{name: "max_payload", takes: tInt, def: "1MB", reload: true, doc: "Largest message, headers included.", bind: opt(func(o *Options) any { return &o.MaxPayload })},
 	{name: "max_pending", takes: tInt, def: "64MB", doc: "Maximum bytes queued for one client before it is disconnected as a slow consumer.", bind: opt(func(o *Options) any { return &o.MaxPending })},
 	{name: "max_closed_clients", takes: tInt, def: "10000", doc: "How many closed connections monitoring remembers.", check: between(0, 10_000_000), bind: opt(func(o *Options) any { return &o.MaxClosedClients })},
