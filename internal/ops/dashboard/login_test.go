@@ -108,14 +108,15 @@ func TestNameAloneIsNoLogin(t *testing.T) {
 		"a user without a password": {Users: users},
 		"the single user":           {Username: "guest"},
 	} {
-		s := servertest.Run(t, &server.Options{HTTPPort: -1, Auth: auth})
+		s := testkit.Start(t, &server.Options{HTTPPort: -1, Auth: auth})
 		testkit.Must[*nats.Conn](t)(nats.Connect(s.ClientURL(), nats.UserInfo("guest", ""))).Close()
-		if nc, err := throughPage(s, nats.UserInfo("guest", "")); !errors.Is(err, nats.ErrAuthorization) {
+		if nc, err := throughPage(s.Server, nats.UserInfo("guest", "")); err == nil {
 			nc.Close()
-			t.Errorf("%s logs in by its name: %v", name, err)
+			t.Fatalf("%s logs in by its name", name)
 		}
+		s.Log.Wait(t, "a name alone is not enough")
 		if auth.Users != nil {
-			testkit.Must[*nats.Conn](t)(throughPage(s, nats.UserInfo("ada", "secret"))).Close()
+			testkit.Must[*nats.Conn](t)(throughPage(s.Server, nats.UserInfo("ada", "secret"))).Close()
 		}
 	}
 }
