@@ -236,6 +236,10 @@ func (c *Conn) Publish(in *Account, m *wire.Msg, queues [][]byte, alone bool) {
 		return
 	}
 	hit := p.Lookup(m.Subject)
+	if home && hit.Return != nil { // a requester in another cluster has the same reply subject, and would send it back
+		here := *hit
+		here.Return, hit = nil, &here
+	}
 	if c.Kind == forward.Gateway && len(m.Reply) > 0 && !delivery && len(queues) == 0 && hit.Empty() {
 		if standby := in.Standby(); standby != nil {
 			standby.Missed(m)
