@@ -2,6 +2,7 @@ package archive
 
 import (
 	"bufio"
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -97,19 +98,20 @@ func (r *reader) fill(n int) error {
 	return nil
 }
 
-// fillConsumer is fill for a part of a consumer. cost estimates the memory that a piece of it will take.
-func (r *reader) fillConsumer(n int64, cost func([]byte) int) error {
-	for r.buf = r.buf[:0]; int64(len(r.buf)) < n; {
-		from := len(r.buf)
-		r.buf = append(r.buf, make([]byte, min(n-int64(from), growBytes))...)
-		if err := readFull(r, r.buf[from:]); err != nil {
-			return cut(err)
+// consumerText reads n bytes of a consumer. cost estimates the memory that a piece of them will take.
+func (r *reader) consumerText(n int64, cost func([]byte) int) ([]byte, error) {
+	var pieces [][]byte // a growing buffer would leave several times its size behind
+	for ; n > 0; n -= growBytes {
+		piece := make([]byte, min(n, growBytes))
+		if err := readFull(r, piece); err != nil {
+			return nil, cut(err)
 		}
-		if err := r.budget.spend(cost(r.buf[from:])); err != nil {
-			return err
+		if err := r.budget.spend(cost(piece)); err != nil {
+			return nil, err
 		}
+		pieces = append(pieces, piece)
 	}
-	return nil
+	return bytes.Join(pieces, nil), nil
 }
 
 func readFull(r io.Reader, b []byte) error {

@@ -84,10 +84,11 @@ func (r *reader) readDescription(h Handler, e entry) error {
 	case e.header > 0 || !isConsumer && name != stateEntry:
 		return damaged("it has an unknown entry %.64q", name)
 	case isConsumer:
-		if err := r.fillConsumer(int64(e.payload), costOfJSON); err != nil {
+		text, err := r.consumerText(int64(e.payload), costOfJSON)
+		if err != nil {
 			return err
 		}
-		c, err := parseConsumer(consumer, r.buf)
+		c, err := parseConsumer(consumer, text)
 		if err != nil {
 			return err
 		}

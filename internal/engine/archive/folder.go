@@ -97,11 +97,10 @@ func (f *folder) readConsumer(name, file string, size int64) error {
 	if file == configFile {
 		cost = costOfJSON
 	}
-	err := f.in.fillConsumer(size, cost)
+	text, err := f.in.consumerText(size, cost)
 	if err != nil {
 		return err
 	}
-	text := f.in.buf
 	if file == configFile {
 		if err := f.endConsumer(); err != nil {
 			return err

@@ -73,7 +73,7 @@ func TestMemoryDoesNotDependOnClaims(t *testing.T) {
 		if err == nil || !strings.Contains(err.Error(), c.says) {
 			t.Errorf("%s: %v, want %q", c.name, err, c.says)
 		}
-		if total := after.TotalAlloc - before.TotalAlloc; total > 96<<20 { // including buffers that were outgrown
+		if total := after.TotalAlloc - before.TotalAlloc; total > 40<<20 {
 			t.Errorf("%s: %d bytes of archive have allocated %d MiB", c.name, len(archive), total>>20)
 		}
 	}
