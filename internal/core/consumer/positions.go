@@ -1,6 +1,10 @@
 package consumer
 
-import "slices"
+import (
+	"slices"
+
+	"dunlin/internal/core/stream"
+)
 
 // Positions are the positions of a consumer, in a form for other servers.
 type Positions struct {
@@ -28,7 +32,7 @@ func (d *Dispatch) Positions() Positions {
 
 // At is the state of a consumer that continues from positions. Their counts of undelivered messages are ignored.
 func At(p *Positions, pausedUntil int64) State {
-	s := State{Delivered: p.Delivered, Floor: p.Floor, PausedUntil: pausedUntil}
+	s := State{Delivered: p.Delivered.bounded(), Floor: p.Floor.bounded(), PausedUntil: pausedUntil}
 	s.Delivered.Stream = max(s.Delivered.Stream, s.Floor.Stream)
 	s.Delivered.Consumer = max(s.Delivered.Consumer, s.Floor.Consumer)
 	next := s.Floor.Stream + 1
@@ -51,6 +55,11 @@ func At(p *Positions, pausedUntil int64) State {
 	settle(s.Delivered.Stream + 1)
 	s.settled = slices.Clip(s.settled)
 	return s
+}
+
+// bounded limits a mark from a client or an archive, so that counting on from it cannot overflow.
+func (m Mark) bounded() Mark {
+	return Mark{min(m.Consumer, stream.LastSeqMax), min(m.Stream, stream.LastSeqMax)}
 }
 
 // GoOn is the state after a reset to positions.

@@ -93,9 +93,6 @@ func (s *Restoration) Remove(first, last uint64) error {
 
 // AddConsumer creates a consumer that continues from positions.
 func (s *Restoration) AddConsumer(name string, saved *SavedConsumer, at *consumer.Positions) error {
-	if max(at.Delivered.Stream, at.Delivered.Consumer, at.Floor.Stream, at.Floor.Consumer) > stream.LastSeqMax {
-		return fmt.Errorf("consumer %q: %w", name, errSequence)
-	}
 	until := int64(0)
 	if p := saved.Config.PauseUntil; p != nil {
 		until = jsapi.Nanos(*p)

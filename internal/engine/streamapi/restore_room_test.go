@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"dunlin/internal/base/disk"
-	"dunlin/internal/core/consumer"
 	"dunlin/internal/core/stream"
 	"dunlin/internal/engine/archive"
 	"dunlin/internal/engine/jetstream"
@@ -68,16 +67,15 @@ func TestRestoreBeyondLimits(t *testing.T) {
 		for i := range uint64(2000) {
 			leaps = append(leaps, stream.Message{Seq: i<<32 + 1, Subject: []byte("S")})
 		}
-		named := func(name string, floor uint64) archive.Consumer {
-			return archive.Consumer{Name: name, Config: &jsapi.ConsumerConfig{Durable: name}, Positions: consumer.Positions{Floor: consumer.Mark{Stream: floor}}}
+		named := func(name string) archive.Consumer {
+			return archive.Consumer{Name: name, Config: &jsapi.ConsumerConfig{Durable: name}}
 		}
 		for says, content := range map[string]string{
 			"raise max_payload":           archiveOf(t, nil, stream.Message{Seq: 1, Subject: []byte("S"), Body: make([]byte, 2<<20)}),
 			"limits exceeded for account": archiveOf(t, nil, large(12)...),
 			"gaps of billions":            archiveOf(t, nil, leaps...),
 			"failed: a sequence is out":   archiveOf(t, nil, stream.Message{Seq: 1<<64 - 1, Subject: []byte("S")}),
-			`c\": a sequence is out`:      archiveOf(t, []archive.Consumer{named("c", 1<<64-1)}),
-			"maximum consumers limit":     archiveOf(t, []archive.Consumer{named("c", 0), named("d", 0)}),
+			"maximum consumers limit":     archiveOf(t, []archive.Consumer{named("c"), named("d")}),
 		} {
 			if answer := restoreArchive(w, inMemory, content); !strings.Contains(answer, says) {
 				t.Errorf("%.300s, want %q", answer, says)
@@ -135,6 +133,21 @@ func TestRestoreEscapesSubjects(t *testing.T) {
 			if answer := w.Publish("S", fmt.Sprint("Nats-Msg-Id: ", i), "x"); answer != fmt.Sprintf(`{"stream":"S","seq":%d}`, 4+i) {
 				t.Fatal(answer)
 			}
+		}
+	})
+}
+
+// TestPositionsAtTheEndOfSequences: a consumer that a client or an archive puts there has nothing left to deliver.
+func TestPositionsAtTheEndOfSequences(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := startLimited(t)
+		defer w.Stop()
+		c := archive.Consumer{Name: "c", Config: &jsapi.ConsumerConfig{Durable: "c"}}
+		c.Delivered.Stream, c.Floor.Stream = 1<<64-1, 1<<64-1
+		restoreArchive(w, inMemory, archiveOf(t, []archive.Consumer{c}, stream.Message{Seq: 1, Subject: []byte("S")}))
+		var info jsapi.ConsumerResponse
+		if w.API("CONSUMER.INFO.S.c", "", &info); info.NumPending != 0 || info.Delivered.Stream > stream.LastSeqMax {
+			t.Errorf("%+v", info.ConsumerInfo)
 		}
 	})
 }
