@@ -366,10 +366,17 @@ func (m *Machine) full(subject, header, body []byte) (*jsapi.Error, error) {
 	return nil, nil
 }
 
+// republishBytesMax limits the subjects that one command republishes: transforms can make them a thousand times longer
+// than what was published. So much at once is more than a subscriber may have pending by default.
+const republishBytesMax = 64 << 20
+
 // addRepublish passes a stored message to the caller, which publishes it. The subject is copied, since it may be in the
 // machine's own buffer.
 func (m *Machine) addRepublish(msg Message, last uint64) {
 	from := len(m.scratch)
+	if from > republishBytesMax {
+		return
+	}
 	to, ok := m.republish.Apply(m.scratch, msg.Subject, msg.Seq)
 	if !ok || len(to)-from > subject.LenMax {
 		return
