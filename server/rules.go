@@ -65,18 +65,15 @@ const apiLevel = 5
 // compile checks and prepares opts.
 func (s *Server) compile(opts *Options) (*rules, error) {
 	r := &rules{opts: opts, asker: s.asker, operator: s.operator, ocsp: s.ocsp.Plan(ocspConfig(opts))}
-	var err error
-	if len(opts.Auth.OIDC) > 0 {
-		if r.tokens, err = oidc.New(opts.Auth.OIDC, s.tokens.Load(), s.group); err != nil {
-			return nil, err
-		}
+	if err := (*issuerHost)(s).compile(r); err != nil {
+		return nil, err
 	}
 	policy, err := s.nats.compilePolicy(r, "tls", opts.TLS, &opts.Auth)
 	if err != nil {
 		return nil, err
 	}
 	r.auth = policy.auth
-	r.then(func() { s.tokens.Store(r.tokens) })
+	r.then(func() { s.tokens.Swap(r.tokens).Retire(r.tokens) })
 	if err := r.compileAccounts(); err != nil {
 		return nil, err
 	}

@@ -9,21 +9,16 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net/http"
+	"log/slog"
 	"os"
 	"slices"
 	"strings"
-	"sync"
-	"time"
 
 	"github.com/coreos/go-oidc/v3/oidc"
 
 	"dunlin/internal/base/task"
 	"dunlin/internal/engine/authn"
 )
-
-// keysFor is how long keys are used before they are fetched again, because an issuer may have withdrawn one.
-const keysFor = 10 * time.Minute
 
 // algorithms only contains those with a public key. With others, anybody who can read the issuer's pages could sign
 // tokens.
@@ -37,22 +32,17 @@ type Verifier struct {
 
 var _ authn.Tokens = (*Verifier)(nil)
 
-// issuer has the keys of one issuer.
-type issuer struct {
-	url    string
-	ca     []byte
-	client *http.Client
-	group  *task.Group
-
-	mu      sync.Mutex // never held during a request to the issuer
-	keys    oidc.KeySet
-	since   time.Time
-	reading *reading // nil if there is none
+// Host is what a Verifier needs from its server.
+type Host struct {
+	Group *task.Group
+	Log   *slog.Logger
+	// Withdrawn is called when an issuer has withdrawn a key, so that the tokens of all connections are checked again.
+	Withdrawn func()
 }
 
 // New prepares entries without contacting any issuer. It keeps what old, which may be nil, knows about the same
 // issuers.
-func New(entries []*authn.OIDC, old *Verifier, group *task.Group) (*Verifier, error) {
+func New(entries []*authn.OIDC, old *Verifier, host Host) (*Verifier, error) {
 	v := &Verifier{entries: entries, issuers: make(map[string]*issuer)}
 	for _, e := range entries {
 		var ca []byte
@@ -73,9 +63,21 @@ func New(entries []*authn.OIDC, old *Verifier, group *task.Group) (*Verifier, er
 				return nil, fmt.Errorf("authorization.oidc.ca_file: %s has no certificate", e.CAFile)
 			}
 		}
-		v.issuers[e.Issuer] = &issuer{url: e.Issuer, ca: ca, group: group, client: &http.Client{Transport: newPages(cfg), Timeout: fetchTimeout}}
+		v.issuers[e.Issuer] = newIssuer(host, e.Issuer, ca, cfg)
 	}
 	return v, nil
+}
+
+// Retire stops refreshing the keys that v does not share with its successor. Either may be nil.
+func (v *Verifier) Retire(next *Verifier) {
+	if v == nil {
+		return
+	}
+	for url, i := range v.issuers {
+		if next == nil || next.issuers[url] != i {
+			i.retire()
+		}
+	}
 }
 
 // Issuer implements authn.Tokens. If several entries have the same issuer, the audience decides.
@@ -112,11 +114,7 @@ func (v *Verifier) Issuer(text string) (found *authn.OIDC) {
 
 // Verify implements authn.Tokens.
 func (v *Verifier) Verify(ctx context.Context, from *authn.OIDC, text string) (map[string]any, error) {
-	keys, err := v.issuers[from.Issuer].current(ctx)
-	if err != nil {
-		return nil, later(err)
-	}
-	seen := &watched{KeySet: keys}
+	seen := &watched{KeySet: v.issuers[from.Issuer]}
 	token, err := oidc.NewVerifier(from.Issuer, seen, &oidc.Config{ClientID: from.Audience, SupportedSigningAlgs: algorithms}).Verify(ctx, text)
 	if seen.err != nil {
 		err = seen.err
@@ -147,65 +145,4 @@ type watched struct {
 func (w *watched) VerifySignature(ctx context.Context, text string) (payload []byte, err error) {
 	payload, w.err = w.KeySet.VerifySignature(ctx, text)
 	return payload, w.err
-}
-
-// reading is a request for what the issuer publishes. err is set before done is closed.
-type reading struct {
-	done chan struct{}
-	err  error
-}
-
-// current returns the keys. Clients only wait for the first ones: while newer ones are being fetched, the known ones
-// remain valid.
-func (i *issuer) current(ctx context.Context) (oidc.KeySet, error) {
-	i.mu.Lock()
-	keys, r := i.keys, i.reading
-	if r == nil && (keys == nil || time.Since(i.since) >= keysFor) {
-		r = &reading{done: make(chan struct{})}
-		if !i.group.Go("read issuer", func(ctx context.Context) { i.read(ctx, r) }) {
-			i.mu.Unlock()
-			return nil, errDown
-		}
-		i.reading = r
-	}
-	i.mu.Unlock()
-	if keys != nil {
-		return keys, nil
-	}
-	select {
-	case <-r.done:
-	case <-ctx.Done():
-		return nil, fmt.Errorf("%w in time", errDown)
-	}
-	i.mu.Lock()
-	defer i.mu.Unlock()
-	if i.keys == nil {
-		return nil, r.err
-	}
-	return i.keys, nil
-}
-
-func (i *issuer) read(ctx context.Context, r *reading) {
-	keys, err := i.fetch(oidc.ClientContext(ctx, i.client))
-	i.mu.Lock()
-	defer i.mu.Unlock()
-	if err == nil {
-		i.keys, i.since = keys, time.Now()
-	}
-	r.err, i.reading = err, nil
-	close(r.done)
-}
-
-func (i *issuer) fetch(ctx context.Context) (oidc.KeySet, error) {
-	p, err := oidc.NewProvider(ctx, i.url)
-	if err != nil {
-		return nil, err
-	}
-	var at struct {
-		Keys string `json:"jwks_uri"`
-	}
-	if err := p.Claims(&at); err != nil {
-		return nil, err
-	}
-	return oidc.NewRemoteKeySet(context.WithoutCancel(ctx), at.Keys), nil
 }

@@ -24,6 +24,15 @@ func (n *Nodes) Reload() {
 	}
 }
 
+// CheckTokens disconnects the leaf nodes whose tokens of OpenID Connect issuers are no longer valid.
+func (n *Nodes) CheckTokens() {
+	for _, c := range n.Conns() {
+		if c.user.FromIssuer() {
+			c.stillWelcome()
+		}
+	}
+}
+
 // evict closes the newest leaf nodes of accounts that may no longer have as many.
 func (n *Nodes) evict() {
 	for acc, list := range *n.up.Load() {
