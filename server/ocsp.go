@@ -13,10 +13,10 @@ import (
 // certificates.
 func (r *rules) buildTLS(block string, kind ocsp.Kind, o *TLS) (*tls.Config, error) {
 	cfg, err := tlsconf.Build(o)
-	if err == nil {
-		r.ocsp.Secure(block, kind, o, cfg)
+	if err != nil {
+		return nil, err
 	}
-	return cfg, err
+	return cfg, r.ocsp.Secure(block, kind, o, cfg)
 }
 
 // listenerTLS is buildTLS for a listener, which may also pin certificates. t is nil without TLS. old is the configuration

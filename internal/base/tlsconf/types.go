@@ -39,7 +39,8 @@ type Options struct {
 	HandshakeFirstFallback time.Duration
 }
 
-// OCSPPeer configures AskRevoked. 0 means the default.
+// OCSPPeer configures AskRevoked. For the durations, 0 means the default, and a negative value means none: no timeout
+// of its own, no tolerance, no caching.
 type OCSPPeer struct {
 	Timeout          time.Duration // for an answer; default 2s, and never more than 3/4 of that of the handshake
 	ClockSkew        time.Duration // between this server and the issuer; default 30s

@@ -29,7 +29,8 @@ func printOf(cert *x509.Certificate) fingerprint { return sha256.Sum256(cert.Raw
 // answer is an issuer's statement about one certificate.
 type answer struct {
 	*ocsp.Response
-	raw []byte
+	raw   []byte
+	asked time.Time // when this server sent the question; zero for a staple or an answer from disk
 }
 
 // read checks the signature of raw, and that it is about cert. For an answer that was accepted before, now is the zero
@@ -50,6 +51,9 @@ func read(raw []byte, cert, issuer *x509.Certificate, now time.Time) (*answer, e
 		if err := mayAnswer(r.Certificate, issuer, now); err != nil {
 			return nil, err
 		}
+	}
+	if err := selectStatement(r, cert, issuer); err != nil {
+		return nil, err
 	}
 	return &answer{Response: r, raw: raw}, nil
 }
@@ -78,10 +82,24 @@ func (a *answer) end(ttl time.Duration) time.Time {
 
 // current fails if the answer is not valid at now, allowing for clocks that differ by up to skew.
 func (a *answer) current(now time.Time, skew, ttl time.Duration) error {
-	if a.ThisUpdate.After(now.Add(skew)) {
+	return a.validDuring(now, now, skew, ttl)
+}
+
+// timely is current for an answer that has just arrived. It may have been made at any time since the question, and its
+// times are whole seconds. Without that, no answer would be valid if skew and ttl are 0.
+func (a *answer) timely(now time.Time, skew, ttl time.Duration) error {
+	if a.asked.IsZero() || !a.NextUpdate.IsZero() {
+		return a.current(now, skew, ttl)
+	}
+	return a.validDuring(a.asked.Truncate(time.Second), now, skew, ttl)
+}
+
+// validDuring fails unless the answer is valid at some time between from and to.
+func (a *answer) validDuring(from, to time.Time, skew, ttl time.Duration) error {
+	if a.ThisUpdate.After(to.Add(skew)) {
 		return fmt.Errorf("the answer is from the future: %s", a.ThisUpdate.UTC().Format(time.RFC3339))
 	}
-	if end := a.end(ttl); end.Before(now.Add(-skew)) {
+	if end := a.end(ttl); end.Before(from.Add(-skew)) {
 		return fmt.Errorf("the answer is out of date since %s", end.UTC().Format(time.RFC3339))
 	}
 	return nil

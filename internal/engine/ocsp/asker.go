@@ -99,6 +99,7 @@ func (a *asker) try(ctx context.Context, cert, issuer *x509.Certificate, urls []
 		return nil, err
 	}
 	var failed error
+	asked := time.Now()
 	for _, u := range urls {
 		raw, err := a.fetch(ctx, http.MethodPost, u, body)
 		if errors.Is(err, errStatus) { // some responders only support requests that caches can store
@@ -107,6 +108,7 @@ func (a *asker) try(ctx context.Context, cert, issuer *x509.Certificate, urls []
 		if err == nil {
 			var got *answer
 			if got, err = read(raw, cert, issuer, time.Now()); err == nil {
+				got.asked = asked
 				return got, nil
 			}
 		}

@@ -84,7 +84,9 @@ func (c *cache) put(cert *x509.Certificate, a *answer) *answer {
 	defer c.mu.Unlock()
 	old := c.answers[id]
 	if old != nil && old.answer != nil && old.answer.ThisUpdate.After(a.ThisUpdate) {
-		return old.answer
+		later := *old.answer
+		later.asked = a.asked // it now answers this question
+		return &later
 	}
 	if old == nil && len(c.answers) >= cacheMax {
 		c.makeRoom()

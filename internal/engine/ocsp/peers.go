@@ -43,10 +43,12 @@ func (s *Service) checks(kind Kind, o *tlsconf.Options) *check {
 	s.checking.Store(true)
 	c := &check{Service: s, kind: kind, rules: o.OCSPPeer, strict: true}
 	r := &c.rules
-	r.Timeout = cmp.Or(r.Timeout, DefaultTimeout)
-	r.ClockSkew, r.TTL = cmp.Or(r.ClockSkew, DefaultClockSkew), cmp.Or(r.TTL, DefaultTTL)
+	r.ClockSkew, r.TTL = max(cmp.Or(r.ClockSkew, DefaultClockSkew), 0), max(cmp.Or(r.TTL, DefaultTTL), 0)
 	// If a responder does not answer and the client may be accepted anyway, it must not have given up by then.
-	r.Timeout = min(r.Timeout, cmp.Or(o.Timeout, tlsconf.DefaultTimeout)*3/4)
+	longest := cmp.Or(o.Timeout, tlsconf.DefaultTimeout) * 3 / 4
+	if r.Timeout = cmp.Or(r.Timeout, DefaultTimeout); r.Timeout < 0 || r.Timeout > longest {
+		r.Timeout = longest
+	}
 	return c
 }
 
@@ -98,30 +100,44 @@ func (c *check) objection(ctx context.Context, chain []*x509.Certificate, staple
 
 // judge returns the reason why cert is not accepted.
 func (c *check) judge(ctx context.Context, cert, issuer *x509.Certificate) error {
-	known := c.cache.get(cert, issuer)
-	now := known
-	urls := responders(cert.OCSPServer)
-	if known == nil || c.cache.off() || known.current(time.Now(), c.rules.ClockSkew, c.rules.TTL) != nil {
-		if len(urls) == 0 {
-			return nil // the issuer has no responder
-		}
+	a := c.cache.get(cert, issuer)
+	wasRevoked := revocation(a) != nil
+	switch urls := responders(cert.OCSPServer); {
+	case c.reusable(a):
+		c.cache.count(true)
+	case len(urls) > 0:
 		c.cache.count(false)
 		var err error
-		if now, err = c.ask.ask(ctx, cert, issuer, urls, func(a *answer) *answer { return c.cache.put(cert, a) }); err == nil {
-			err = now.current(time.Now(), c.rules.ClockSkew, c.rules.TTL)
+		if a, err = c.fetch(ctx, cert, issuer, urls); err == nil {
+			break
 		}
-		if err != nil {
-			if c.rules.AllowUnreachable && (known == nil || known.Status != ocsp.Revoked) {
-				c.log.Warn(fmt.Sprintf("Accepted the certificate %q although it could not be checked: %v", cert.Subject, err))
-				return nil
-			}
+		if !c.rules.AllowUnreachable || wasRevoked || revocation(a) != nil {
 			return fmt.Errorf("it could not be checked: %w", err)
 		}
-	} else {
-		c.cache.count(true)
+		c.log.Warn(fmt.Sprintf("Accepted the certificate %q although it could not be checked: %v", cert.Subject, err))
+		return nil
+	case !wasRevoked:
+		return nil // the issuer has no responder
 	}
-	if now.Status == ocsp.Good || now.Status == ocsp.Unknown && c.rules.UnknownIsGood {
+	if a.Status == ocsp.Good || a.Status == ocsp.Unknown && c.rules.UnknownIsGood {
 		return nil
 	}
-	return fmt.Errorf("its status is %s", now.verdict())
+	return fmt.Errorf("its status is %s", a.verdict())
+}
+
+// reusable reports whether a, which is from the cache and may be nil, saves a question.
+func (c *check) reusable(a *answer) bool {
+	if a == nil || c.cache.off() || a.NextUpdate.IsZero() && c.rules.TTL == 0 {
+		return false
+	}
+	return a.current(time.Now(), c.rules.ClockSkew, c.rules.TTL) == nil
+}
+
+// fetch asks about cert, and fails unless the answer is valid now.
+func (c *check) fetch(ctx context.Context, cert, issuer *x509.Certificate, urls []string) (*answer, error) {
+	a, err := c.ask.ask(ctx, cert, issuer, urls, func(a *answer) *answer { return c.cache.put(cert, a) })
+	if err != nil {
+		return nil, err
+	}
+	return a, a.timely(time.Now(), c.rules.ClockSkew, c.rules.TTL)
 }

@@ -7,6 +7,7 @@ import (
 	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
+	"fmt"
 	"io"
 	"log/slog"
 	"net"
@@ -362,6 +363,60 @@ func TestRevokedServer(t *testing.T) {
 	a.Log.Wait(t, "its status is revoked")
 	if n := bad.NumRoutes(); n > 0 {
 		t.Errorf("the server with a revoked certificate has %d routes", n)
+	}
+}
+
+// TestZeroTimes: with a TTL of 0, a response without an expiry time is never used again. A clock skew of 0 tolerates no
+// difference, but a response that was made just now is valid.
+func TestZeroTimes(t *testing.T) {
+	for _, skew := range []string{"0", "30"} {
+		ca := testkit.NewAuthority(t)
+		r := ca.Respond()
+		node, ann, bob := ca.Issue("node"), ca.Issue("ann"), ca.Issue("bob")
+		s := testkit.StartFromConfig(t, "S", fmt.Sprintf(`ocsp_cache { local_store: %q }
+			tls { cert_file: %q, key_file: %q, ca_file: %q, verify: true, timeout: 20
+				ocsp_peer { verify: true, cache_ttl_when_next_update_unset: 0, allowed_clockskew: %s, ca_timeout: 0 } }`,
+			t.TempDir(), node.CertFile, node.KeyFile, ca.File, skew))
+		madeIn := func(d time.Duration) {
+			r.Edit(func(a *ocsp.Response) (*x509.Certificate, crypto.Signer) {
+				a.ThisUpdate, a.NextUpdate = time.Now().Add(d), time.Time{}
+				return nil, nil
+			})
+		}
+		madeIn(0)
+		if !comesIn(s, ca, ann) {
+			t.Errorf("skew %s: a good certificate is refused", skew)
+		}
+		r.Set(leafOf(t, ann), ocsp.Revoked)
+		if comesIn(s, ca, ann) {
+			t.Errorf("skew %s: a revoked certificate is accepted", skew)
+		}
+		madeIn(25 * time.Second)
+		if got, want := comesIn(s, ca, bob), skew != "0"; got != want {
+			t.Errorf("skew %s: accepted with a response from the future: %t, want %t", skew, got, want)
+		}
+	}
+}
+
+// TestStapleWithoutIssuer: a server that must staple does not start if it could never check a response.
+func TestStapleWithoutIssuer(t *testing.T) {
+	ca := testkit.NewAuthority(t)
+	ca.Respond()
+	ca.MustStaple()
+	pair := ca.Issue("node")
+	opts := &server.Options{TLS: &server.TLS{CertFile: pair.CertFile, KeyFile: pair.KeyFile}}
+	opts.OCSPCache.Dir = t.TempDir()
+	const want = `its issuer "CN=authority of a test" is in neither cert_file nor ca_file`
+	s := testkit.Start(t, opts)
+	s.Log.Wait(t, want)
+	for _, mode := range []string{"always", "must"} {
+		opts.OCSP.Mode = mode
+		if _, err := server.New(testkit.Local(opts)); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("a start with mode %s: %v", mode, err)
+		}
+		if err := s.ReloadOptions(testkit.Local(opts)); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("a reload with mode %s: %v", mode, err)
+		}
 	}
 }
 

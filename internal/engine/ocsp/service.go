@@ -61,7 +61,7 @@ type Service struct {
 	plan    *Plan
 	staples map[string]*answer // by certificate
 	started bool               // Start was called
-	running bool               // there is a goroutine that renews and saves
+	running bool               // there is a goroutine that saves the cache
 }
 
 // New returns a Service that does not ask anybody yet.
@@ -79,6 +79,7 @@ type Plan struct {
 	cfg      Config
 	own      []*own
 	warnings []string
+	renewers *task.Group // nil until the plan's staples are being renewed; guarded by the service's mu
 }
 
 // Plan begins one.
@@ -90,8 +91,11 @@ func (p *Plan) warn(format string, args ...any) {
 
 // Secure adds staples and the check of the other side's certificates to cfg, which was created from o for the block
 // called name.
-func (p *Plan) Secure(name string, kind Kind, o *tlsconf.Options, cfg *tls.Config) {
-	stapled := p.staple(name, cfg)
+func (p *Plan) Secure(name string, kind Kind, o *tlsconf.Options, cfg *tls.Config) error {
+	stapled, err := p.staple(name, cfg)
+	if err != nil {
+		return err
+	}
 	p.service.Check(kind, o, cfg)
 	if !o.AskRevoked && stapled && (kind == Router || kind == Gateway) {
 		c := p.service.checks(kind, o)
@@ -99,6 +103,7 @@ func (p *Plan) Secure(name string, kind Kind, o *tlsconf.Options, cfg *tls.Confi
 		c.rules.AllowUnreachable, c.strict = true, false
 		cfg.VerifyConnection = c.verify
 	}
+	return nil
 }
 
 // Check adds the check of the other side's certificates to cfg, if o requests it.
@@ -126,7 +131,7 @@ func (p *Plan) Prepare() error {
 		}
 	}
 	wait.Wait()
-	if p.cfg.Mode != ModeAlways && p.cfg.Mode != ModeMust {
+	if !p.cfg.Mode.strict() {
 		return nil
 	}
 	var errs []error
@@ -155,6 +160,9 @@ func (s *Service) configure(c CacheConfig) {
 // Use puts p in force.
 func (s *Service) Use(p *Plan) {
 	s.mu.Lock()
+	if s.plan != nil && s.plan.renewers != nil {
+		s.plan.renewers.Cancel()
+	}
 	s.plan = p
 	maps.DeleteFunc(s.staples, func(der string, _ *answer) bool {
 		return !slices.ContainsFunc(p.own, func(o *own) bool { return string(o.cert.Raw) == der })
@@ -193,6 +201,12 @@ func (s *Service) begin() {
 		return
 	}
 	s.configure(p.cfg.Cache)
+	if p.renewers == nil {
+		p.renewers = s.group.Child("staples")
+		for _, o := range p.own {
+			p.renewers.Go("renew", func(ctx context.Context) { s.keepStapled(ctx, o) })
+		}
+	}
 	if s.running {
 		select {
 		case s.wake <- struct{}{}:
@@ -210,24 +224,14 @@ func (s *Service) Stop() {
 	disk.CloseIdle()
 }
 
+// run saves the cache from time to time, after a reload, and at the end.
 func (s *Service) run(ctx context.Context) {
-	save := time.Now()
 	for ctx.Err() == nil {
+		s.save()
 		s.mu.Lock()
-		p := s.plan
+		interval := s.plan.cfg.Cache.SaveInterval
 		s.mu.Unlock()
-		if !time.Now().Before(save) {
-			s.save()
-			save = time.Now().Add(max(p.cfg.Cache.SaveInterval, time.Second))
-		}
-		next := save
-		for _, o := range p.own {
-			s.renew(ctx, o)
-			if o.next.Before(next) {
-				next = o.next
-			}
-		}
-		timer := time.NewTimer(time.Until(next))
+		timer := time.NewTimer(max(interval, time.Second))
 		select {
 		case <-ctx.Done():
 		case <-timer.C:

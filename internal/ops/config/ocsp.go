@@ -50,7 +50,7 @@ var ocspKeys = []*key{
 				o.OCSP.Mode = "never"
 			}
 		}), open: sameBlock, inner: &schema{title: "ocsp", keys: []*key{
-			{name: "mode", takes: tStr, words: []string{"auto", "always", "never", "must"}, def: "auto", doc: "auto and must: certificates that demand it (must-staple). always: all. With must and always, the server does not start with a certificate that was revoked.",
+			{name: "mode", takes: tStr, words: []string{"auto", "always", "never", "must"}, def: "auto", doc: "auto and must: certificates that demand it (must-staple). always: all. With must and always, the server does not start if such a certificate was revoked, or if its issuer is in neither cert_file nor ca_file.",
 				set: setOpt(func(_ *reader, o *Options, v *conflang.Value) { o.OCSP.Mode = strings.ToLower(v.Str) })},
 			{name: "urls", takes: tStrs, doc: "Responders to ask instead of those that the certificates name.", bind: opt(func(o *Options) any { return &o.OCSP.URLs })},
 			{name: "url", takes: tStr, doc: "The same, for one.", set: setOpt(func(_ *reader, o *Options, v *conflang.Value) { o.OCSP.URLs = []string{v.Str} })},
@@ -73,9 +73,9 @@ var ocspPeerKey = &key{name: "ocsp_peer", takes: tBool | tMap, def: "false", doc
 		t.AskRevoked, t.OCSPPeer = v.Kind == conflang.Bool && v.Bool, tlsconf.OCSPPeer{}
 	}), open: sameBlock, inner: &schema{title: "tls.ocsp_peer", keys: []*key{
 		{name: "verify", takes: tBool, def: "false", doc: "Check certificates.", bind: in(func(t *tlsBlock) any { return &t.AskRevoked })},
-		ocspTime("ca_timeout", "2s", "Time for a response, at most 3/4 of the timeout of the handshake.", func(p *tlsconf.OCSPPeer) *time.Duration { return &p.Timeout }),
+		ocspTime("ca_timeout", "2s", "Time for a response, at most 3/4 of the timeout of the handshake. 0 means that maximum.", func(p *tlsconf.OCSPPeer) *time.Duration { return &p.Timeout }),
 		ocspTime("allowed_clockskew", "30s", "Accepted difference between the clocks of the issuer and of this server.", func(p *tlsconf.OCSPPeer) *time.Duration { return &p.ClockSkew }),
-		ocspTime("cache_ttl_when_next_update_unset", "1h", "How long a response without an expiry time is used.", func(p *tlsconf.OCSPPeer) *time.Duration { return &p.TTL }),
+		ocspTime("cache_ttl_when_next_update_unset", "1h", "How long a response without an expiry time is used. With 0, the issuer is asked at each connection.", func(p *tlsconf.OCSPPeer) *time.Duration { return &p.TTL }),
 		{name: "warn_only", takes: tBool, def: "false", doc: "Log what is wrong, and accept the certificate.", bind: in(func(t *tlsBlock) any { return &t.OCSPPeer.WarnOnly })},
 		{name: "unknown_is_good", takes: tBool, def: "false", doc: "Accept a certificate that its issuer does not know.", bind: in(func(t *tlsBlock) any { return &t.OCSPPeer.UnknownIsGood })},
 		{name: "allow_when_ca_unreachable", takes: tBool, def: "false", doc: "Accept a certificate if there is no response, unless the last one was that it is revoked.", bind: in(func(t *tlsBlock) any { return &t.OCSPPeer.AllowUnreachable })},
@@ -83,6 +83,13 @@ var ocspPeerKey = &key{name: "ocsp_peer", takes: tBool | tMap, def: "false", doc
 
 func ocspTime(name, def, doc string, field func(*tlsconf.OCSPPeer) *time.Duration) *key {
 	return &key{name: name, takes: tInt | tFloat | tDur, def: def, doc: doc, set: setIn(func(_ *reader, t *tlsBlock, v *conflang.Value) {
-		*field(&t.OCSPPeer) = max(duration(v), 0)
+		d := duration(v)
+		switch {
+		case d == 0:
+			d = -1 // none
+		case d < 0:
+			d = 0 // the default, as in nats-server
+		}
+		*field(&t.OCSPPeer) = d
 	})}
 }
