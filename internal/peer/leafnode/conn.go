@@ -18,7 +18,6 @@ import (
 	"dunlin/internal/peer/conn"
 	"dunlin/internal/peer/link"
 	"dunlin/internal/proto/routewire"
-	"dunlin/internal/proto/subject"
 	"dunlin/internal/proto/sysapi"
 	"dunlin/internal/proto/wire"
 )
@@ -33,6 +32,7 @@ type Conn struct {
 	// Used only by the reader.
 	cfg      *Config
 	parser   routewire.Parser
+	entrance entrance
 	known    bool       // one side has accepted the other
 	turned   bool       // the login is refused, but the other side has not been told yet
 	nonce    string     // in this side's INFO
@@ -75,6 +75,7 @@ type Conn struct {
 	answers  *perm.ReplyTracker // to requests from the other side
 	dropped  atomic.Int64       // messages that did not fit into the queue
 	full     atomic.Bool        // and a warning has been logged
+	unstored atomic.Bool        // an MQTT message could not be sent to the only side with streams, and that has been logged
 	tooLarge atomic.Bool        // a message was too large to be sent, and that has been logged
 }
 
@@ -101,6 +102,7 @@ func (p *peer) replacedBy(next *peer) bool {
 // newConn creates a connection for nc. web is nil without WebSocket, remote is nil if nc was accepted.
 func (n *Nodes) newConn(nc net.Conn, web *conn.WebSocket, remote *Remote) *Conn {
 	c := &Conn{nodes: n, remote: remote, cfg: n.cfg.Load()}
+	c.entrance.conn = c
 	number, config := "lid", func() *link.Config { return &n.cfg.Load().Config }
 	if web != nil {
 		c.web, number = true, "lid_ws"
@@ -117,6 +119,7 @@ func (n *Nodes) newConn(nc net.Conn, web *conn.WebSocket, remote *Remote) *Conn 
 		Log: n.log, Totals: &n.totals, Config: config,
 		Account: func(string) *account.Account { return c.account },
 		Asked:   c.await,
+		Mapped:  c.entrance.mayMap,
 		Sink:    func(*account.Account) sublist.PeerSink { return &outlet{c} },
 	})
 	if web != nil {
@@ -307,79 +310,13 @@ func (c *Conn) do(op routewire.Op) {
 	case !c.known:
 		c.Intruder()
 	case op == routewire.OpMsg:
-		c.message()
+		c.entrance.message()
 	case op == routewire.OpInterest, op == routewire.OpNoInterest:
-		c.interest(op == routewire.OpInterest)
+		c.entrance.interest(op == routewire.OpInterest)
 	default:
 		c.Say(slog.LevelError, "Operation that leaf nodes do not have")
 		c.Fail(sysapi.ProtocolViolation, "Unknown Protocol Operation")
 	}
-}
-
-// message delivers a message to local subscribers.
-func (c *Conn) message() {
-	m := &c.parser.Msg
-	if c.Rated() != nil {
-		c.payOff(m)
-	}
-	c.Received(m)
-	if !c.mayCome(m) {
-		return // nobody here has subscribed to it, or the other side ignores its permissions
-	}
-	if c.rights.Load().answers != nil && len(m.Reply) > 0 {
-		c.Lock()
-		c.answers.Open(m.Reply, c.Now())
-		c.Unlock()
-	}
-	if _, ok := c.rights.Load().copiedTopic(m.Subject); ok {
-		*m = logCopy(m, c.peer.Load().site())
-	}
-	c.Publish(c.in, m, c.parser.Queues, false)
-}
-
-func (c *Conn) mayCome(m *wire.Msg) bool {
-	r := c.rights.Load()
-	if r.private(m.Subject) {
-		return false
-	}
-	if r.in == nil {
-		return true
-	}
-	if topic, ok := r.copiedTopic(m.Subject); ok && !r.in.CanSubscribe(topic, nil) {
-		return false
-	}
-	if r.in.CanSubscribe(m.Subject, nil) {
-		return true
-	}
-	if r.replies == nil {
-		return false
-	}
-	c.Lock()
-	defer c.Unlock()
-	return c.replies.Take(m.Subject, c.Now())
-}
-
-// interest adds or removes a subscription of the other side.
-func (c *Conn) interest(wants bool) {
-	p := &c.parser
-	if string(p.Subject) == c.account.Leaves.Loop {
-		c.loop(wants)
-		return
-	}
-	if !subject.Wellformed(p.Subject) {
-		if wants {
-			c.Reply(wire.AppendErr(nil, "Invalid Subscription"))
-		}
-		return
-	}
-	if r := c.rights.Load(); wants && (r.private(p.Subject) || r.answers == nil && !r.out.CanSubscribe(p.Subject, p.Queue)) {
-		return
-	}
-	if wants && !c.room() {
-		c.crowded()
-		return
-	}
-	c.Wants(c.in, nil, p.Subject, p.Queue, p.Weight, wants)
 }
 
 // Description describes a connection for monitoring.

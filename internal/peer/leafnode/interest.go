@@ -24,7 +24,7 @@ func (c *Conn) newTeller() *announce.Teller {
 		Size: func(_, subj, queue string) int { return routewire.InterestSize("", subj, queue) },
 		Allowed: func() *perm.Set {
 			if r := c.rights.Load(); r != nil && r.replies == nil { // otherwise any subject may be a reply subject
-				return r.in
+				return r.in.interest()
 			}
 			return nil
 		},

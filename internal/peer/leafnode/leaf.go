@@ -204,6 +204,10 @@ func (c *Conn) heard(arg []byte) {
 		id: info.ServerID, name: info.ServerName, cluster: cmp.Or(info.Cluster, info.ServerID), account: info.RemoteAccount, headers: info.Headers && c.cfg.Info.Headers, traces: info.Traces(),
 		streams: c.info.JetStream || c.info.Cluster != "", domain: c.info.Domain, version: info.Version, payloadMax: int(info.MaxPayload),
 	}
+	if c.remote.Hub && !isName(p.cluster) {
+		c.Violation("The leaf node has no valid cluster name")
+		return
+	}
 	if other := c.nodes.circle(c, p); other != nil {
 		c.circular(p, other)
 		return

@@ -2,10 +2,13 @@ package leafnode
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"hash/fnv"
+	"log/slog"
 
 	"dunlin/internal/proto/jsapi"
+	"dunlin/internal/proto/mqttwire"
 	"dunlin/internal/proto/wire"
 )
 
@@ -14,10 +17,12 @@ import (
 // each retained message. That is also how nats-server gets these messages to its subscribers.
 const (
 	mqttPrefix  = "$MQTT."
-	mqttMessage = "$MQTT.msgs."  // followed by the subject of the topic
-	mqttRetain  = "$MQTT.rmsgs." // followed by the subject of the topic
-	mqttReply   = "$MQTT.reply." // responses to requests of MQTT clients
-	mqttInbox   = "$MQTT.to."    // responses to a server, which may have called the API of another domain
+	mqttMessage = "$MQTT.msgs."    // followed by the subject of the topic
+	mqttRetain  = "$MQTT.rmsgs."   // followed by the subject of the topic
+	mqttLogged  = "$MQTT.sub."     // followed by the subject of a topic, or by an ID for the consumers of nats-server
+	mqttHeld    = "$MQTT.qos2.in." // QoS 2 messages until they are released; the header has the topic
+	mqttReply   = "$MQTT.reply."   // responses to requests of MQTT clients
+	mqttInbox   = "$MQTT.to."      // responses to a server, which may have called the API of another domain
 	mqttAck     = "$JS.ACK.$MQTT_"
 )
 
@@ -38,12 +43,85 @@ func cutTopic(subj []byte) (topic []byte, ok bool) {
 	return bytes.CutPrefix(subj, []byte(mqttRetain))
 }
 
-// copiedTopic returns the subject of the topic, if a message to subj is a copy for the other side's MQTT storage.
-func (r *rights) copiedTopic(subj []byte) (topic []byte, ok bool) {
+// isCopy reports whether a message to subj is a copy for the other side's MQTT storage.
+func (r *rights) isCopy(subj []byte) bool {
 	if !r.streams {
-		return nil, false
+		return false
 	}
-	return cutTopic(subj)
+	_, ok := cutTopic(subj)
+	return ok
+}
+
+// topicIn returns the subject of the topic with which MQTT clients get a message to subj, if subj wraps one.
+func topicIn(subj []byte) (topic []byte, ok bool) {
+	topic, ok = bytes.CutPrefix(subj, []byte(mqttReply))
+	if !ok {
+		return cutTopic(subj)
+	}
+	for i := 0; ok && i < 3; i++ { // a server, a connection and the correlation data
+		_, topic, ok = bytes.Cut(topic, []byte("."))
+	}
+	return topic, ok
+}
+
+// screenMQTT is screen for the messages by which a side without streams uses the other side's MQTT storage. delivery
+// means that m comes from a consumer, and that its second subject has been checked.
+func (f *filter) screenMQTT(m *wire.Msg, subj []byte, delivery bool) *wire.Msg {
+	header := m.Body[:m.Header]
+	topic, logged := bytes.CutPrefix(subj, []byte(mqttLogged))
+	switch {
+	case logged && delivery && !f.denied.CanSubscribe(topic, nil), logged && !delivery && !f.all.CanSubscribe(topic, nil):
+		return nil
+	case bytes.HasPrefix(subj, []byte(mqttHeld)) && !f.allowsHeld(header):
+		return nil
+	case bytes.HasPrefix(subj, []byte(mqttInbox)):
+		stored := wire.Field(header, jsapi.HdrSubject)
+		if topic, ok := cutTopic(stored); ok && !f.all.CanSubscribe(topic, nil) {
+			return blank(m, stored[:len(stored)-len(topic)])
+		}
+	}
+	return m
+}
+
+// allowsHeld reports whether the topic in the header of an unreleased QoS 2 message is allowed.
+func (f *filter) allowsHeld(header []byte) bool {
+	if subj := wire.Field(header, "Nmqtt-Subject"); subj != nil && !f.all.CanSubscribe(subj, nil) { // nats-server
+		return false
+	}
+	props, _ := mqttwire.AppendProperties(nil, header, 0)
+	list := mqttwire.Properties(props)
+	for p := (mqttwire.Property{}); list.Next(&p); {
+		if p.ID != mqttwire.UserProperty || string(p.Data) != "Nmqtt-Topic" {
+			continue
+		}
+		if subj, err := mqttwire.AppendSubject(nil, p.Value); err == nil && !f.all.CanSubscribe(subj, nil) {
+			return false
+		}
+	}
+	return true
+}
+
+// blank returns the substitute for a message that was read from the MQTT stream with the subjects prefix. It has only the
+// sequence, and a reserved topic that nobody gets. Without it, the reader would ask for the same message for ever.
+func blank(m *wire.Msg, prefix []byte) *wire.Msg {
+	seq := wire.Field(m.Body[:m.Header], jsapi.HdrSeq)
+	header := wire.SetField(nil, wire.SetField(nil, nil, jsapi.HdrSeq, seq), jsapi.HdrSubject, fmt.Appendf(nil, "%s%sdenied", prefix, mqttPrefix))
+	out := new(wire.Msg)
+	out.Compose(nil, m.Subject, nil, header, nil)
+	out.Copied = true
+	return out
+}
+
+// withheld is called for a message that may not go out. If this side has no streams, an MQTT client then waits in vain
+// for an acknowledgement, so the first such message is logged. The caller holds the queue's lock.
+func (o *outlet) withheld(m *wire.Msg) {
+	c := o.conn
+	_, stores := cutTopic(m.Subject)
+	if !stores && !bytes.HasPrefix(m.Subject, []byte(mqttHeld)) || c.nodes.cfg.Load().Streams || c.unstored.Swap(true) {
+		return
+	}
+	text := fmt.Sprintf("Cannot store an MQTT message in the streams of the other side: the connection's permissions deny %q or its topic; allow both, or enable jetstream here", m.Subject)
+	c.Group.Go("log", func(context.Context) { c.Say(slog.LevelWarn, text) })
 }
 
 // logCopy returns the copy of m, which comes from site, that the other side stores. Both ends of a connection make

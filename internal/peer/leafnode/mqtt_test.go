@@ -190,3 +190,52 @@ func TestMQTTAtClusterWithoutStreams(t *testing.T) {
 	sites := mqttSites(t, jetStreamDomain(t, "center"), `cluster { name: E, listen: "127.0.0.1:-1" }, default_js_domain { "$G": center }`, "")
 	testkit.JoinMQTT(t, sites[1].MQTTAddr(), "lamp").Sync()
 }
+
+// TestMQTTPermissionsWithoutStreamsAtTheEdge: the edge uses the hub's MQTT streams, but neither reads nor writes the
+// topics that the connection denies.
+func TestMQTTPermissionsWithoutStreamsAtTheEdge(t *testing.T) {
+	t.Parallel()
+	sites := mqttSites(t, testkit.JetStreamBlock(t), "", "deny_exports: [x], deny_imports: [x]")
+	hub, edge := sites[0], sites[1]
+	writer := testkit.JoinMQTT(t, hub.MQTTAddr(), "writer")
+	retain := func(topic, payload string) {
+		writer.Send(0x33, topic, 0, 1, []byte(payload))
+		writer.Want(0x40, 0, 1)
+	}
+	retain("x", "denied")
+	retain("t", "retained")
+	reader := persistentMQTT(t, edge, "reader", "+", 1)
+	reader.Send(0x40, wantMQTT(t, reader, "retained"))
+	syncSites(t, sites)
+	for qos := 1; qos <= 2; qos++ {
+		publishMQTT(writer, "x", "denied", qos)
+		publishMQTT(writer, "t", "live", qos)
+		reader.Send(0x40, wantMQTT(t, reader, "live"))
+	}
+	reader.Send(0xe0)
+	reader.Closed()
+	publishMQTT(writer, "x", "denied", 1)
+	publishMQTT(writer, "t", "missed", 1)
+	reader = testkit.OpenMQTT(t, edge.MQTTAddr())
+	reader.Send(0x10, "MQTT", 4, 0, 0, 0, "reader")
+	reader.Want(0x20, 1, 0)
+	wantMQTT(t, reader, "missed")
+
+	devices := make(map[int]*testkit.MQTT) // by the first byte of what they publish: retained, QoS 1, both, QoS 2
+	for _, head := range []int{0x31, 0x32, 0x33, 0x34} {
+		devices[head] = testkit.JoinMQTT(t, edge.MQTTAddr(), fmt.Sprint("device", head))
+	}
+	spy := testkit.Join(t, hub.Address(), `"headers":true`)
+	spy.Send("SUB $MQTT.*.x 1\r\nSUB $MQTT.qos2.> 2\r\n")
+	spy.Sync()
+	syncSites(t, sites)
+	for head, device := range devices {
+		device.Send(head, "x", 0, 1, []byte("denied"))
+		device.Sync()
+	}
+	syncSites(t, sites)
+	if got := strings.Join(spy.Sync(), " "); strings.Contains(got, "denied") {
+		t.Errorf("the hub got %s", got)
+	}
+	edge.Log.Wait(t, "Cannot store an MQTT message")
+}

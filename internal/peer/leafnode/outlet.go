@@ -29,7 +29,7 @@ func (o *outlet) Identify(*sublist.Sub) broker.Identity {
 
 // MayPublish implements broker.Sender.
 func (o *outlet) MayPublish(subj []byte) bool {
-	return o.conn.rights.Load().in.CanSubscribe(subj, nil)
+	return o.conn.rights.Load().here.allows(subj, nil)
 }
 
 // Distance implements sublist.FarSink.
@@ -49,11 +49,19 @@ func (o *outlet) Deliver(run []wire.Msg, _ *sublist.Sub, b *sublist.Batch) (take
 		if i == 0 || !m.Again {
 			may = rights.lets(m.Subject, nil)
 		}
-		if (may || c.answers != nil && !rights.private(m.Subject) && c.answers.Take(m.Subject, b.Now)) && o.append(m, nil, b) {
+		if !may && !o.isAnswer(m.Subject, b.Now) {
+			o.withheld(m)
+		} else if o.append(m, nil, b) {
 			taken++
 		}
 	}
 	return taken
+}
+
+// isAnswer reports whether a message to subj may go out as a reply to a request. The caller holds the queue's lock.
+func (o *outlet) isAnswer(subj []byte, now int64) bool {
+	c := o.conn
+	return c.answers != nil && !c.rights.Load().private(subj) && c.answers.Take(withoutWays(subj), now)
 }
 
 // DeliverQueues implements sublist.PeerSink.
@@ -84,20 +92,27 @@ func (o *outlet) append(m *wire.Msg, queues []string, b *sublist.Batch) bool {
 		c.drop()
 		return false
 	}
-	if m.Header > 0 && !c.peer.Load().headers {
+	r := c.rights.Load()
+	passed := r.out.screen(m)
+	if passed == nil {
+		o.withheld(m)
+		return false
+	}
+	if m = passed; m.Header > 0 && !c.peer.Load().headers {
 		m = routewire.WithoutHeader(m)
 	}
-	if _, ok := c.rights.Load().copiedTopic(m.Subject); ok {
+	if r.isCopy(m.Subject) {
 		copied := logCopy(m, c.site)
 		m = &copied
 	}
-	if c.oversized(m) {
+	queues, fits := c.Trim(m, 0, queues)
+	if !fits || c.oversized(m) {
 		return false
 	}
 	if len(m.Reply) > 0 {
 		c.CountReply(m.Reply)
 		if c.replies != nil {
-			c.replies.Open(m.Reply, b.Now)
+			c.replies.Open(withoutWays(m.Reply), b.Now)
 		}
 	}
 	before := c.Reserve(routewire.MsgSize("", m, nil, queues))

@@ -1,11 +1,13 @@
 package leafnode
 
 import (
+	"slices"
 	"time"
 
 	"dunlin/internal/core/account"
 	"dunlin/internal/core/sublist"
 	"dunlin/internal/proto/routewire"
+	"dunlin/internal/proto/subject"
 	"dunlin/internal/proto/wire"
 )
 
@@ -30,13 +32,22 @@ const (
 func (c *Conn) await(reply []byte) {
 	w := &c.ways
 	w.expire(c.account, c.Now())
-	if len(w.queue) == waysMax {
+	via, subj := reply[:routewire.ViaLen], reply[routewire.ViaLen:]
+	if len(w.queue) == waysMax || !subject.ValidLiteral(subj) || c.remote == nil && c.othersWant(subj) {
 		return
 	}
-	via, subj := reply[:routewire.ViaLen], reply[routewire.ViaLen:]
 	one := way{sub: sublist.NewReturn(&wayBack{outlet{c}, string(via)}, subj, via), until: c.Now() + wayFor}
 	w.queue = append(w.queue, one)
 	c.account.Subs.Insert(one.sub)
+}
+
+// othersWant reports whether anybody but the other side is interested in subj. A way back takes messages away from all
+// other subscribers, and no permission allows a leaf node to do that.
+func (c *Conn) othersWant(subj []byte) bool {
+	var found sublist.Result
+	c.account.Subs.Match(subj, &found)
+	elsewhere := slices.ContainsFunc(found.Edges, func(s *sublist.Sub) bool { return s.Sink != sublist.Sink(c.in.Sink()) })
+	return elsewhere || len(found.Plain)+len(found.Groups)+len(found.Peers)+len(found.Across) > 0
 }
 
 func (w *ways) expire(acc *account.Account, now int64) {
@@ -69,7 +80,7 @@ func (w *wayBack) Deliver(run []wire.Msg, _ *sublist.Sub, b *sublist.Batch) (tak
 	defer c.Unlock()
 	for i := range run {
 		m := run[i]
-		if !c.rights.Load().lets(m.Subject, nil) && (c.answers == nil || !c.answers.Take(m.Subject, b.Now)) {
+		if !c.rights.Load().lets(m.Subject, nil) && !w.isAnswer(m.Subject, b.Now) {
 			continue
 		}
 		m.Subject = append([]byte(w.via), m.Subject...)

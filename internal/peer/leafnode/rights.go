@@ -11,7 +11,10 @@ import (
 
 // rights define what may pass on a connection. They are immutable.
 type rights struct {
-	in, out *perm.Set       // subjects that may come in and go out, as subscriptions; nil = no restriction
+	in, out *filter // messages that may come in and go out
+	// here is the part of in that this server's configuration demands, and not the other side. Only that part applies to
+	// subjects that a message gets, or names as a destination, on this side.
+	here    *filter
 	replies *perm.Responses // for replies that may come in although in does not allow them
 	answers *perm.Responses // the same for replies that go out
 	streams bool            // both sides have some
@@ -21,9 +24,10 @@ type rights struct {
 // both sides have streams, this includes requests to them, because both would answer. Each side has its own domain, and
 // is reached at $JS.<domain>.API. The same goes for what each side stores for its MQTT clients.
 func (r *rights) private(subj []byte) bool {
-	if len(subj) == 0 || subj[0] != '$' {
+	if isOrdinary(subj) {
 		return false
 	}
+	subj = withoutWays(subj)
 	if r.streams {
 		if isMQTTState(subj) {
 			return true
@@ -35,27 +39,6 @@ func (r *rights) private(subj []byte) bool {
 		}
 	}
 	return string(subj) == "$SYS.REQ.USER.INFO"
-}
-
-// loopPrefix begins the subjects with which servers detect loops. Permissions do not apply to them.
-const loopPrefix = "$LDS."
-
-// limit returns the set of subjects that all lists allow, nil if there is no restriction.
-func limit(lists ...*perm.Subjects) (*perm.Set, error) {
-	var all perm.Subjects
-	for _, l := range lists {
-		if l == nil {
-			continue
-		}
-		if l.Allow != nil {
-			all.Allow = append(append([]string{}, l.Allow...), loopPrefix+">")
-		}
-		all.Deny = append(all.Deny, l.Deny...)
-	}
-	if all.Allow == nil && len(all.Deny) == 0 {
-		return nil, nil
-	}
-	return perm.Compile(&perm.Permissions{Subscribe: &all})
 }
 
 // ofUser returns the rights of a leaf node that has logged in with p: it may send what the user may publish, and
@@ -75,22 +58,26 @@ func ofUser(p *perm.Permissions, denied []string) (r rights, err error) {
 			publish = &none
 		}
 	}
-	if r.in, err = limit(publish); err != nil {
+	if r.in, err = newFilter(publish); err != nil {
 		return r, err
 	}
-	r.out, err = limit(p.Subscribe, &perm.Subjects{Deny: denied})
+	r.here = r.in
+	r.out, err = newFilter(p.Subscribe, &perm.Subjects{Deny: denied})
 	return r, err
 }
 
 // ofHub returns the rights on a connection to a hub that has sent info.
 func ofHub(info *routewire.LeafInfo, remote *Remote) (r rights, err error) {
-	if r.in, err = limit(subjectsOf(info.Import), &perm.Subjects{Deny: remote.DenyImports}); err != nil {
+	if r.in, err = newFilter(subjectsOf(info.Import), &perm.Subjects{Deny: remote.DenyImports}); err != nil {
+		return r, err
+	}
+	if r.here, err = newFilter(&perm.Subjects{Deny: remote.DenyImports}); err != nil {
 		return r, err
 	}
 	if info.Answers != 0 {
 		r.answers = &perm.Responses{MaxMsgs: info.Answers, Expires: info.AnswersFor}
 	}
-	r.out, err = limit(subjectsOf(info.Export), &perm.Subjects{Deny: remote.DenyExports})
+	r.out, err = newFilter(subjectsOf(info.Export), &perm.Subjects{Deny: remote.DenyExports})
 	return r, err
 }
 
@@ -118,14 +105,11 @@ func (r *rights) lets(subj []byte, queues []string) bool {
 	if r.out == nil {
 		return true
 	}
-	if topic, ok := r.copiedTopic(subj); ok && !r.out.CanSubscribe(topic, nil) {
-		return false
-	}
 	if len(queues) == 0 {
-		return r.out.CanSubscribe(subj, nil)
+		return r.out.allows(subj, nil)
 	}
 	for _, q := range queues {
-		if !r.out.CanSubscribe(subj, []byte(q)) {
+		if !r.out.allows(subj, []byte(q)) {
 			return false
 		}
 	}

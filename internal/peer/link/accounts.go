@@ -227,8 +227,8 @@ func (c *Conn) Publish(in *Account, m *wire.Msg, queues [][]byte, alone bool) {
 	p.MayControl = !delivery && (!home && !in.remaps || isRequest(m))
 	came, mapped := m.Subject, false
 	if in.remaps {
-		wanted := true
-		if mapped, wanted = p.Remap(m, p.Cluster); !wanted {
+		came, wanted := m.Subject, true
+		if mapped, wanted = p.Remap(m, p.Cluster); !wanted || mapped && c.Mapped != nil && !c.Mapped(came, m.Subject) {
 			return
 		}
 	}

@@ -77,6 +77,9 @@ type Setup struct {
 	// Asked, unless nil, receives the whole reply subject of a request from a cluster other than that of the other
 	// server.
 	Asked func(reply []byte)
+	// Mapped, unless nil, reports whether a message may be published after the account's mappings have changed its
+	// subject.
+	Mapped func(from, to []byte) bool
 	// Sink returns the sink for the other server's interest in an account.
 	Sink func(acc *account.Account) sublist.PeerSink
 }
