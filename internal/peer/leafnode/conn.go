@@ -311,6 +311,8 @@ func (c *Conn) do(op routewire.Op) {
 		c.Intruder()
 	case op == routewire.OpMsg:
 		c.entrance.message()
+	case op == routewire.OpUnfit:
+		c.Unfit("an incoming message", c.parser.Msg.Subject)
 	case op == routewire.OpInterest, op == routewire.OpNoInterest:
 		c.entrance.interest(op == routewire.OpInterest)
 	default:

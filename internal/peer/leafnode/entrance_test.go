@@ -170,3 +170,13 @@ func TestLeafInvalidInterest(t *testing.T) {
 	app.Send("PUB ok 0\r\n\r\n")
 	leaf.Want("LMSG ok 0")
 }
+
+// TestLeafUnfitMessage: a message whose subject would break a protocol line is dropped, and the connection stays.
+func TestLeafUnfitMessage(t *testing.T) {
+	hub := restrictedHub(t, "", "")
+	app, leaf := subscriber(t, hub, "app", ">"), rawLeaf(t, hub)
+	leaf.Send("LMSG %s 0\r\n\r\nLMSG a\rb 0\r\n\r\nLMSG ok 0\r\n\r\n", strings.Repeat("x", 40<<10))
+	leaf.Sync()
+	wantSubjects(t, app, "ok")
+	hub.Log.Wait(t, "Dropped an incoming message")
+}

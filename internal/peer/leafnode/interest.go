@@ -14,7 +14,7 @@ import (
 // newTeller returns the announcer of this side's interest.
 func (c *Conn) newTeller() *announce.Teller {
 	return announce.New(announce.Config{
-		Conn: &c.Conn.Conn, Group: c.Group,
+		Conn: &c.Conn.Conn, Group: c.Group, Unfit: c.Unfit,
 		Line: func(dst []byte, _ string, ch *interest.Change, weight int) []byte {
 			if c.rights.Load().private([]byte(ch.Subject)) {
 				return dst
