@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"dunlin/internal/proto/routewire"
 	"dunlin/internal/proto/subject"
 	"dunlin/internal/testkit"
 	"dunlin/internal/testkit/topo"
@@ -30,6 +31,10 @@ func overLinks(t *testing.T, test func(t *testing.T, near, far *testkit.Client))
 			u := topo.StartSupercluster(t, 2, 1, func(c, _ int, o *server.Options) { longLines(c, o) })
 			u.WaitForGateways(t)
 			return u[0][0], u[1][0]
+		},
+		"leaf": func(t *testing.T) (near, far *testkit.Server) {
+			hub := topo.StartHub(t, "hub", func(o *server.Options) { longLines(0, o) })
+			return hub, topo.StartLeaf(t, "leaf", nil, hub)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -65,7 +70,9 @@ func TestQueueNamesBeyondOneLine(t *testing.T) {
 		for i := range groups {
 			far.Send("SUB work %d%s %d\r\n", i, strings.Repeat("q", 4000), i)
 		}
-		far.Send("SUB work plain\r\nSUB end e\r\n")
+		far.Send("SUB work plain\r\n")
+		far.Sync() // subscriptions that arrive together are announced in any order
+		far.Send("SUB end e\r\n")
 		near.Reached(far, "end")
 		near.Send("PUB work 0\r\n\r\nPUB end 0\r\n\r\n")
 		got, lines := map[string]bool{}, 0
@@ -75,8 +82,12 @@ func TestQueueNamesBeyondOneLine(t *testing.T) {
 				lines++
 			}
 		}
-		if len(got) != groups+1 || lines != groups+1 {
-			t.Errorf("%d of %d subscriptions got %d messages", len(got), groups+1, lines)
+		want := groups + 1
+		if strings.HasSuffix(t.Name(), "leaf") { // its protocol has no line for groups only
+			want = routewire.LineMax/4002 + 1
+		}
+		if len(got) != want || lines != want {
+			t.Errorf("%d subscriptions got %d messages, want %d", len(got), lines, want)
 		}
 	})
 }
