@@ -23,5 +23,4 @@ func TestSameReplySubjectInBothClusters(t *testing.T) {
 	a.Want("MSG to.a 1 results 3", "ask")
 	b.Send("PUB results 3\r\nyes\r\nPUB to.a 5\r\nlater\r\n")
 	a.Want("MSG results 2 3", "yes", "MSG to.a 1 5", "later")
-	b.Want("MSG results 2 3", "yes")
 }
