@@ -12,6 +12,7 @@ CLIENTS ?= 30000
 DIFFERTIME ?= 3m
 SIMTIME  ?= 24h
 PROMISETIME ?= 3m
+ODDTIME  ?= 3m
 SIMSEED  ?= $(shell date +%s)
 
 BINARY := bin/dunlin
@@ -37,10 +38,10 @@ CONCURRENT := ./server ./internal/engine/consensus ./internal/peer/conn ./intern
   ./internal/engine/journal ./internal/engine/catalog ./internal/engine/broker ./internal/engine/local ./internal/engine/transfer \
   ./internal/core/sublist ./internal/core/interest ./internal/base/rcu ./internal/base/task
 # The parts of test-long.
-LONG := test-full test-peers test-race test-net simulate differ spread vet-windows
+LONG := test-full test-peers test-race test-net simulate fuzz-server differ spread vet-windows
 
 .DEFAULT_GOAL := help
-.PHONY: help run serve build install package test test-clients test-race-short test-long test-full test-peers test-race test-net vet-windows fuzz soak crash spread simulate differ bench bench-cluster bench-supercluster bench-edge bench-scaling bench-streams bench-cluster-streams bench-watched conformance lint vet fmt docs clean
+.PHONY: help run serve build install package test test-clients test-race-short test-long test-full test-peers test-race test-net vet-windows fuzz fuzz-server soak crash spread simulate differ bench bench-cluster bench-supercluster bench-edge bench-scaling bench-streams bench-cluster-streams bench-watched conformance lint vet fmt docs clean
 
 ##@ Use it
 run: build ## start a cluster of three servers with streams on ports 4222 to 4224 (PORT=…, ARGS="--demo …")
@@ -85,7 +86,7 @@ vet:
 	$(GO) vet ./...
 
 ##@ Check it thoroughly
-test-long: ## test-full, test-peers, test-race, test-net, simulate, differ, spread and vet-windows; each also runs alone
+test-long: ## test-full, test-peers, test-race, test-net, simulate, fuzz-server, differ, spread and vet-windows; each also runs alone
 	@CONFORMANCE_STRICT=$$(conformance/setup.sh) $(MAKE) --keep-going -j1 $(LONG)
 
 test-full: ## the server's tests at full size, with new seeds for property tests
@@ -107,6 +108,9 @@ simulate: ## three servers with a stream over SIMTIME (24h) of simulated time, w
 	GOGC=300 $(GO) test -run '^TestPromises$$' -count 1 -cpu 1 -timeout 0 -v ./internal/testkit/clustersim -args -promises $(PROMISETIME) -promises.first $(SIMSEED)
 	$(GO) test -run '^TestGroupsMeetUnderFaults$$' -count 1 -timeout 0 ./internal/engine/metagroup -args -merging.seeds 10
 	$(GO) test -run '^TestWorlds$$' -count 1 -timeout 0 ./internal/peer/leafnode -args -worlds 1000 -worlds.first $(SIMSEED)
+
+fuzz-server: ## whole servers get odd input from clients, MQTT devices, leaf nodes and archives for ODDTIME (3m) with new seeds; each kind of failure is shown with its seed and the fewest steps
+	$(GO) test -run '^TestOddInput$$' -count 1 -timeout 0 -v ./internal/testkit/serverfuzz -args -odd $(ODDTIME) -odd.first $(SIMSEED) -odd.continue
 
 differ: ## random requests to streams and configurations, played with Dunlin and a real nats-server for DIFFERTIME (3m) with new seeds; any difference is shown with its seed
 	$(GO) -C conformance test -count 1 -timeout 0 -v ./differ -differ $(DIFFERTIME)
