@@ -235,11 +235,7 @@ func (c *Conn) Publish(in *Account, m *wire.Msg, queues [][]byte, alone bool) {
 	if !p.Check(m, came) {
 		return
 	}
-	hit := p.Lookup(m.Subject)
-	if home && hit.Return != nil { // a requester in another cluster has the same reply subject, and would send it back
-		here := *hit
-		here.Return, hit = nil, &here
-	}
+	hit := stayHome(home, p.Lookup(m.Subject))
 	if c.Kind == forward.Gateway && len(m.Reply) > 0 && !delivery && len(queues) == 0 && hit.Empty() {
 		if standby := in.Standby(); standby != nil {
 			standby.Missed(m)
@@ -289,6 +285,17 @@ func (c *Conn) use(in *Account) {
 		c.active = append(c.active, in)
 		in.pub.Now = c.batch.now
 	}
+}
+
+// stayHome returns hit without its return path for a reply that has reached its requester's cluster. A requester in
+// another cluster has the same reply subject then, and that cluster would send the reply back.
+func stayHome(home bool, hit *sublist.Hit) *sublist.Hit {
+	if !home || hit.Return == nil {
+		return hit
+	}
+	here := *hit
+	here.Return = nil
+	return &here
 }
 
 // comeBack returns a reply to the server of this cluster on which the request was made. If that is this server, or if
