@@ -12,14 +12,15 @@ const LineMax = 64 << 10
 // lineFixedMax covers the verb, spaces, markers and numbers of any line.
 const lineFixedMax = 64
 
-// subjectMax is the longest subject of a message between servers: a reply may have the prefix of a gateway.
-const subjectMax = subject.LenMax + ViaLen
+// leafSubjectMax is the longest subject of a message on a leaf node connection, whose other end is trusted no more than a
+// client. A reply may have the prefix of a gateway.
+const leafSubjectMax = subject.LenMax + ViaLen
 
 // MsgFits reports whether another server can read the line of m, and how many of queues fit into it. If there are
 // queues, at least one must fit. names is the total length of the account, origin and reply prefix in the line.
 func MsgFits(m *wire.Msg, names int, queues []string) (fit int, ok bool) {
 	room := LineMax - lineFixedMax - names - len(m.Subject) - len(m.Reply)
-	if room < 0 || len(m.Subject) == 0 || len(m.Subject) > subjectMax {
+	if room < 0 || len(m.Subject) == 0 {
 		return 0, false
 	}
 	if subject.HasSeparator(m.Subject) || len(m.Reply) > 0 && subject.HasSeparator(m.Reply) {

@@ -15,7 +15,7 @@ func TestWhatFitsCanBeRead(t *testing.T) {
 		word := func(most int) string { return strings.Repeat("w", rapid.IntRange(1, most).Draw(t, "length")) }
 		account, origin, via := word(100), []byte(word(100)), []byte(Via("abcdef", "abcdef"))
 		var m wire.Msg
-		m.Compose(nil, []byte(word(subjectMax)), []byte(word(40<<10)), []byte("NATS/1.0\r\n\r\n"), []byte("x"))
+		m.Compose(nil, []byte(word(leafSubjectMax)), []byte(word(40<<10)), []byte("NATS/1.0\r\n\r\n"), []byte("x"))
 		queues := strings.Fields(word(4000) + strings.Repeat(" q", LineMax/2))
 		fit, ok := MsgFits(&m, len(account)+len(origin)+len(via), queues)
 		if !ok || fit == len(queues) {
@@ -35,7 +35,7 @@ func TestWhatFitsCanBeRead(t *testing.T) {
 
 func TestWhatDoesNotFit(t *testing.T) {
 	long := strings.Repeat("s", LineMax)
-	for _, c := range [][3]string{{"", "", "q"}, {"a\rb", "", "q"}, {"a", "b c", "q"}, {long[:subjectMax+1], "", "q"}, {"a", long, "q"}, {"a", "", long}} {
+	for _, c := range [][3]string{{"", "", "q"}, {"a\rb", "", "q"}, {"a", "b c", "q"}, {long, "", "q"}, {"a", long, "q"}, {"a", "", long}} {
 		if _, ok := MsgFits(&wire.Msg{Subject: []byte(c[0]), Reply: []byte(c[1])}, 0, c[2:]); ok {
 			t.Errorf("the message %.20q fits", c)
 		}
@@ -49,8 +49,8 @@ func TestWhatDoesNotFit(t *testing.T) {
 
 // TestUnfitMessagesAreSkipped: the connection continues after a message that may not be passed on.
 func TestUnfitMessagesAreSkipped(t *testing.T) {
-	for _, words := range []string{"a\rb", "a r\r\rr", "a | q\r", strings.Repeat("s", subjectMax+1)} {
-		p, text := Parser{MaxControlLine: LineMax, MaxPayload: -1}, "RMSG A "+words+" 1\r\nx\r\n"
+	for _, words := range []string{"a\rb", "a r\r\rr", "a | q\r", strings.Repeat("s", leafSubjectMax+1)} {
+		p, text := Parser{MaxControlLine: LineMax, MaxPayload: -1, Own: true, Leaf: true}, "LMSG "+words+" 1\r\nx\r\n"
 		if op, n, err := p.Next([]byte(text + "PING\r\n")); op != OpUnfit || n != len(text) {
 			t.Errorf("%.20q: operation %d of %d bytes, %v", words, op, n, err)
 		}

@@ -25,7 +25,7 @@ const (
 	OpClient    // PUB, HPUB, SUB: from clients, meaningless between servers
 	OpAccount   // A+: between gateways, the account may be wanted again
 	OpNoAccount // A-: nothing of the account is wanted
-	OpUnfit     // a message that was skipped: its subject is too long, or a word contains a CR
+	OpUnfit     // a message that was skipped: a word contains a CR, or a leaf node's subject is too long
 )
 
 // The errors of a Parser, in addition to those in wire.
@@ -340,7 +340,7 @@ func (p *Parser) message(buf []byte, end int, args []byte, leaf, header bool) (O
 	if !p.middle(w[1 : len(w)-sizes]) {
 		return OpNone, 0, ErrMsgArgs
 	}
-	if len(m.Subject) > subjectMax || bytes.IndexByte(args, '\r') >= 0 {
+	if p.Leaf && len(m.Subject) > leafSubjectMax || bytes.IndexByte(args, '\r') >= 0 {
 		return p.skip(OpUnfit, buf, end, said.size)
 	}
 	usual := p.place(buf, end, w, &said)
