@@ -251,6 +251,7 @@ func (t *Teller) tellSome(acc *account.Account, w *watch, r rules) (some, full b
 	piece := 0
 	c := t.Conn
 	c.Lock()
+	defer c.Unlock() // callers flush in deferred calls, which also run after a panic
 	for i := range t.changes {
 		ch := &t.changes[i]
 		weight, tell := t.judge(ch, w, r)
@@ -266,7 +267,6 @@ func (t *Teller) tellSome(acc *account.Account, w *watch, r rules) (some, full b
 		piece += len(after) - len(before)
 	}
 	c.Piece(int64(piece))
-	c.Unlock()
 	clear(t.changes)
 	if cap(t.changes) > changesKept {
 		t.changes = nil
