@@ -199,17 +199,7 @@ func (c *Conn) Publish(in *Account, m *wire.Msg, queues [][]byte, alone bool) {
 	}
 	later := !c.Config().Trace && !home // a trace names each message that was delivered
 	if routewire.Returns(m.Reply) {
-		via := m.Reply[:routewire.ViaLen]
-		if in.Clusters != nil {
-			own, _, _ := jsapi.CutSeen(m.Reply[len(via):]) // the requester's own reply subject
-			in.Clusters.Returns.Expect(in.Account, m.Reply[:len(via)+len(own)])
-			if in.Leaves != nil {
-				in.Tell(false) // a leaf node that replies must know about the requester's interest
-			}
-		} else if c.Asked != nil {
-			c.Asked(m.Reply)
-		}
-		m.Reply, m.Tail = m.Reply[len(via):], m.Tail[len(via):]
+		via := in.takeVia(m, c.Asked)
 		p.Settle()
 		p.Via, later = via, false
 		defer func() { p.Via = nil }()
@@ -227,7 +217,7 @@ func (c *Conn) Publish(in *Account, m *wire.Msg, queues [][]byte, alone bool) {
 	p.MayControl = !delivery && (!home && !in.remaps || isRequest(m))
 	came, mapped := m.Subject, false
 	if in.remaps {
-		came, wanted := m.Subject, true
+		wanted := true
 		if mapped, wanted = p.Remap(m, p.Cluster); !wanted || mapped && c.Mapped != nil && !c.Mapped(came, m.Subject) {
 			return
 		}
@@ -263,6 +253,22 @@ func (c *Conn) Publish(in *Account, m *wire.Msg, queues [][]byte, alone bool) {
 	default:
 		p.Publish(m, hit, later)
 	}
+}
+
+// takeVia removes the way back to another cluster from the reply subject of m, prepares for the reply, and returns the way.
+func (in *Account) takeVia(m *wire.Msg, asked func(reply []byte)) []byte {
+	via := m.Reply[:routewire.ViaLen]
+	if in.Clusters != nil {
+		own, _, _ := jsapi.CutSeen(m.Reply[len(via):]) // the requester's own reply subject
+		in.Clusters.Returns.Expect(in.Account, m.Reply[:len(via)+len(own)])
+		if in.Leaves != nil {
+			in.Tell(false) // a leaf node that replies must know about the requester's interest
+		}
+	} else if asked != nil {
+		asked(m.Reply)
+	}
+	m.Reply, m.Tail = m.Reply[len(via):], m.Tail[len(via):]
+	return via
 }
 
 // isRequest reports whether this server's mappings and imports may turn m into a control message. The other server does
