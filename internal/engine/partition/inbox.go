@@ -231,10 +231,7 @@ func (in *inbox) Deliver(run []wire.Msg, sub *sublist.Sub, b *sublist.Batch) int
 			}
 			continue
 		}
-		subject := m.Subject
-		if domain != "" { // a consumer's message has its own subject, which lacks the prefix
-			subject = bytes.TrimPrefix(subject, []byte(domain))
-		}
+		subject := bytes.TrimPrefix(m.Subject, []byte(domain)) // a consumer's message has its own subject, without the prefix
 		if jsapi.IsFast(m.Reply) {
 			p.batching.fastMessage(&fast, w, subject, m)
 			continue

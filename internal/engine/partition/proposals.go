@@ -9,6 +9,7 @@ import (
 	"dunlin/internal/engine/consensus"
 	"dunlin/internal/engine/journal"
 	"dunlin/internal/proto/jsapi"
+	"dunlin/internal/proto/subject"
 	"dunlin/internal/proto/wire"
 )
 
@@ -230,7 +231,7 @@ func (l *leader) republish(out *stream.Outcome) {
 		r := &out.Republish[i]
 		h := wire.OpenHeader(l.p.out.scratch[:0], r.Message.Header, nil)
 		h = appendField(h, jsapi.HdrStream, l.p.Name)
-		h = appendField(h, jsapi.HdrSubject, r.Message.Subject)
+		h = appendField(h, jsapi.HdrSubject, subject.Escape(r.Message.Subject))
 		h = appendField(h, jsapi.HdrSeq, strconv.FormatUint(r.Message.Seq, 10))
 		h = appendField(h, jsapi.HdrTimeStamp, time.Unix(0, r.Message.Time).UTC().Format(time.RFC3339Nano))
 		h = appendField(h, jsapi.HdrLastSeq, strconv.FormatUint(r.Last, 10))

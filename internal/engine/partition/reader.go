@@ -8,6 +8,7 @@ import (
 
 	"dunlin/internal/core/stream"
 	"dunlin/internal/proto/jsapi"
+	"dunlin/internal/proto/subject"
 	"dunlin/internal/proto/wire"
 )
 
@@ -59,7 +60,7 @@ func (rd *reader) directHeader(m *stream.Message, pos *batchPosition) []byte {
 	p := rd.p
 	h := wire.OpenHeader(p.out.scratch[:0], m.Header, nil)
 	h = appendField(h, jsapi.HdrStream, p.Name)
-	h = appendField(h, jsapi.HdrSubject, m.Subject)
+	h = appendField(h, jsapi.HdrSubject, subject.Escape(m.Subject))
 	h = appendNumber(h, jsapi.HdrSeq, m.Seq)
 	h = append(append(h, jsapi.HdrTimeStamp...), ": "...)
 	h = append(time.Unix(0, m.Time).UTC().AppendFormat(h, time.RFC3339Nano), "\r\n"...)

@@ -54,7 +54,7 @@ func (l *DeadLetter) Header(of []byte) []byte {
 	// A retry is a duplicate. The time tells it from a message of an earlier stream with the same name.
 	field(HdrMsgID, fmt.Sprintf("dead.%s.%s.%d.%d", l.Stream, l.Consumer, l.Seq, l.Time))
 	field(HdrDeadReason, l.Reason)
-	field(HdrDeadSubject, l.Subject)
+	field(HdrDeadSubject, string(subject.Escape([]byte(l.Subject))))
 	field(HdrDeadStream, l.Stream)
 	field(HdrDeadConsumer, l.Consumer)
 	field(HdrDeadSequence, l.Seq)
