@@ -68,7 +68,7 @@ type check struct {
 func Checks() int { return len(all()) }
 
 func all() []check {
-	return slices.Concat(serverChecks, accessChecks, networkChecks, storageChecks, streamChecks, consumerChecks)
+	return slices.Concat(serverChecks, accessChecks, networkChecks, storageChecks, streamChecks, consumerChecks, destinationChecks)
 }
 
 // Run returns what the checks find, worst first.

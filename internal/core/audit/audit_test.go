@@ -124,6 +124,13 @@ var cases = []struct {
 		f.Servers[0].Jsz.AccountDetails[0].Name, f.orders().Config.Replicas = "SHOP", 1
 	}},
 	{"stream-two-replicas", "ORDERS: led by n1", func(f *Facts) { f.orders().Config.Replicas = 2 }},
+	{"destination-reserved", `ORDERS: republish is "$SYS.x.>"`, func(f *Facts) { f.orders().Config.Republish = &jsapi.Republish{Destination: "$SYS.x.>"} }},
+	{"destination-reserved", `ORDERS > bills: deliver_subject is "$JS.API.INFO"`, func(f *Facts) { f.bills().Config.DeliverSubject = "$JS.API.INFO" }},
+	{"destination-in-stream", `ORDERS > bills: deliver_subject is "ledger.in", which LEDGER stores`, func(f *Facts) {
+		ledger := &sysapi.JszStream{Name: "LEDGER", Config: &jsapi.StreamConfig{Subjects: []string{"ledger.>"}, Replicas: 3, MaxAge: time.Hour}}
+		f.Servers[1].Jsz.AccountDetails = []*sysapi.JszAccount{{Name: sysapi.GlobalAccount, Streams: []*sysapi.JszStream{ledger}}}
+		f.bills().Config.DeliverSubject = "ledger.in"
+	}},
 	{"source-silent", "ORDERS: OLD has never answered", func(f *Facts) { f.orders().Mirror = &jsapi.SourceInfo{Name: "OLD", Active: -1} }},
 	{"source-silent", "ORDERS: nothing from OLD for 2m0s", func(f *Facts) {
 		f.orders().Sources = []*jsapi.SourceInfo{{Name: "NEW"}, {Name: "OLD", Active: 2 * time.Minute}}
