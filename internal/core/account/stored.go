@@ -14,5 +14,11 @@ func (s *StoredSubjects) Overlap(pattern string) bool {
 	return f != nil && *f != nil && (*f)(pattern)
 }
 
+// Known reports whether this server has streams for the account.
+func (s *StoredSubjects) Known() bool {
+	f := s.overlap.Load()
+	return f != nil && *f != nil
+}
+
 // Set replaces the function that Overlap calls; it may be nil.
 func (s *StoredSubjects) Set(overlap func(pattern string) bool) { s.overlap.Store(&overlap) }

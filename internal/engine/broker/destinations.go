@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"strings"
 
+	"dunlin/internal/core/forward"
 	"dunlin/internal/core/perm"
 	"dunlin/internal/proto/jsapi"
 	"dunlin/internal/proto/wire"
@@ -16,11 +17,34 @@ import (
 // Check applies the sender's rights to the destinations in m, and may replace its header. m has been mapped, and came is
 // its subject before that. The result is false if m must not be published, because of its reply subject.
 func (p *Publisher) Check(m *wire.Msg, came []byte) bool {
-	return m.Header == 0 && !mayWait(m) && (len(m.Reply) == 0 || m.Reply[0] != '$') || p.check(m, came)
+	if p.Kind == forward.Route || p.Kind == forward.Gateway { // only the mark of a reply subject is left to check
+		return m.Header == 0 || !mayWait(m) || p.check(m, came)
+	}
+	return !NeedsCheck(m) || p.check(m, came)
 }
 
-// MayNameDestinations reports whether a message like m, without a reply subject and with other content, needs a Check.
-func MayNameDestinations(m *wire.Msg) bool { return m.Header > 0 || jsapi.Configures(m.Subject) }
+// NeedsCheck reports whether m may name a destination. It is false for the usual messages, pulls and acknowledgements.
+func NeedsCheck(m *wire.Msg) bool {
+	const inbox = "_INBOX"
+	return len(m.Reply) > 0 && (len(m.Reply) < len(inbox) || string(m.Reply[:len(inbox)]) != inbox) ||
+		m.Header > 0 && mayNameSubjects(m.Body[:m.Header]) || mayWait(m) && jsapi.Configures(m.Subject)
+}
+
+// mayNameSubjects reports whether a line of header begins like the fields of schedules and traces.
+func mayNameSubjects(header []byte) bool {
+	const n = len("Nats-Sc")
+	for len(header) > n {
+		if start := header[:n]; string(start) == "Nats-Sc" || string(start) == "Nats-Tr" {
+			return true
+		}
+		end := bytes.IndexByte(header, '\n')
+		if end < 0 {
+			break
+		}
+		header = header[end+1:]
+	}
+	return false
+}
 
 func (p *Publisher) check(m *wire.Msg, came []byte) bool {
 	r := p.rightsOfSender()
@@ -84,13 +108,13 @@ func (r *Rights) CheckHeader(header []byte) []byte {
 // checkHeader turns off a trace to a denied subject and, if schedules is set, marks the denied subjects of a schedule.
 // It looks at every line, because a later server may repair a malformed header and then find more fields.
 func (r *Rights) checkHeader(header []byte, schedules bool) (checked []byte, changed bool) {
+	if !mayNameSubjects(header) {
+		return header, false
+	}
 	var target, source, scheduler, trace, defines bool
 	for rest := header; len(rest) > 0; {
 		var line []byte
 		line, rest, _ = bytes.Cut(rest, []byte{'\n'})
-		if len(line) < len(wire.TraceDest) || string(line[:6]) != "Nats-S" && string(line[:6]) != "Nats-T" {
-			continue
-		}
 		name, value, _ := bytes.Cut(line, []byte{':'})
 		if value = bytes.Trim(value, " \t\r"); len(value) == 0 {
 			continue
@@ -141,28 +165,27 @@ func (r *Rights) mayTrace(dest []byte) bool {
 // checkReply reports whether m may be published with its reply subject. A pull or a direct get makes the server publish
 // stored messages there, so the reply subject of a request to the server needs the same rights as a deliver subject.
 func (p *Publisher) checkReply(r *Rights, m *wire.Msg, limited bool) bool {
-	if p.from != nil { // the reply subject is the server's own, and leads to that of the first account
-		first := p.from
-		for first.from != nil {
-			first = first.from
-		}
-		reply := first.one[0].Reply
-		return !p.MayControl || jsapi.IsInbox(reply) || !perm.IsControl(m.Subject) || first.inboxes.judge(first.rightsOfSender(), reply, p.Now) != denied
+	first, reply := p, m.Reply
+	for first.from != nil { // an import replaces the reply subject with one that leads back to it
+		first = first.from
+		reply = first.one[0].Reply
 	}
-	if r.Sender != nil && perm.IsCall(m.Reply) {
-		return false // a subscriber's response would be a request, with that subscriber's permissions
-	}
-	if jsapi.IsInbox(m.Reply) || !p.MayControl || !perm.IsControl(m.Subject) {
+	switch {
+	case jsapi.IsInbox(reply):
 		return true
-	}
-	if m.Header > 0 && marked(m.Body[:m.Header], settingReply, unstored) && p.inboxes.stored(r, m.Reply, p.Now) {
+	case perm.IsControl(reply): // the server sends nothing there, but a subscriber would, with its own permissions
+		return !perm.IsCall(reply) || first.rightsOfSender().Sender == nil
+	case !perm.IsControl(m.Subject): // a stream responds, too; other subscribers are responsible for their responses
+		return !limited || first.inboxes.judge(first.rightsOfSender(), reply, p.Now) != denied || !p.inboxes.stored(r, m.Subject, p.Now)
+	case first != p:
+		return first.inboxes.judge(first.rightsOfSender(), reply, p.Now) != denied
+	case m.Header > 0 && marked(m.Body[:m.Header], settingReply, unstored) && p.inboxes.stored(r, reply, p.Now):
 		return false
-	}
-	if !limited {
+	case !limited:
 		return true
 	}
-	a := p.inboxes.judge(r, m.Reply, p.Now)
-	if a == unstored {
+	a := p.inboxes.judge(r, reply, p.Now)
+	if a == unstored && (!r.Account.Stored.Known() || !bytes.HasPrefix(m.Subject, ownAPI)) { // the other server may know more streams
 		var room [128]byte
 		if p.marked = replaceHeader(p.marked, m, withFields(room[:0], m.Body[:m.Header], replyMark)); cap(p.marked) > markedKept {
 			p.marked = nil
@@ -174,4 +197,4 @@ func (p *Publisher) checkReply(r *Rights, m *wire.Msg, limited bool) bool {
 // settingReply is the name of the reply subject in a mark.
 const settingReply = "reply"
 
-var replyMark = appendMark(nil, settingReply, unstored)
+var replyMark, ownAPI = appendMark(nil, settingReply, unstored), []byte(jsapi.Prefix(""))

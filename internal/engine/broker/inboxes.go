@@ -1,12 +1,23 @@
 package broker
 
-import "bytes"
+import (
+	"bytes"
+
+	"dunlin/internal/proto/jsapi"
+	"dunlin/internal/proto/subject"
+)
 
 // inboxes judges the reply subjects of one publisher's requests. Clients may have inboxes with any prefix, so it must be
-// fast and allocate nothing. Looking at the account's streams needs a lock, so it remembers the result for a moment.
+// fast and allocate nothing. Looking at the account's streams needs a lock, so it remembers the results for a moment.
 type inboxes struct {
-	unstored map[string]bool // reply subjects without their last token, below which no stream stores anything
-	until    int64
+	known map[string]inbox // by the subject without its last token
+	until int64
+}
+
+// inbox is what holds for all subjects that differ only in their last token.
+type inbox struct {
+	access access // denied: each one has to be judged by itself
+	free   bool   // no stream stores any
 }
 
 // Limits of what inboxes remembers.
@@ -17,30 +28,34 @@ const (
 
 // judge is Rights.judge for a reply subject.
 func (in *inboxes) judge(r *Rights, reply []byte, now int64) access {
-	switch {
-	case r.mayPublish(reply):
-		return granted
-	case r.mayReceive(reply, nil) && !in.stored(r, reply, now):
-		return unstored
+	if a := in.of(r, reply, now).access; a != denied {
+		return a
 	}
-	return denied
+	return r.judge(&jsapi.Destination{Subject: string(reply), Use: jsapi.Delivers})
 }
 
-// stored is Rights.stored for a reply subject.
-func (in *inboxes) stored(r *Rights, reply []byte, now int64) bool {
-	if now >= in.until || len(in.unstored) >= inboxesMax {
-		in.unstored, in.until = nil, now+inboxesFor
+// stored is Rights.stored for a subject of a request.
+func (in *inboxes) stored(r *Rights, subj []byte, now int64) bool {
+	return !in.of(r, subj, now).free && r.stored(subj)
+}
+
+func (in *inboxes) of(r *Rights, subj []byte, now int64) inbox {
+	if r.Account.Mappings().Meets(subj) {
+		return inbox{}
 	}
-	switch prefix := reply[:bytes.LastIndexByte(reply, '.')+1]; {
-	case r.Account.Mappings().Meets(reply):
-	case in.unstored[string(prefix)]:
-		return false
-	case !r.Account.Stored.Overlap(string(prefix) + "*"):
-		if in.unstored == nil {
-			in.unstored = map[string]bool{}
-		}
-		in.unstored[string(prefix)] = true
-		return false
+	if now >= in.until || len(in.known) >= inboxesMax {
+		in.known, in.until = nil, now+inboxesFor
 	}
-	return r.stored(reply)
+	prefix := subj[:bytes.LastIndexByte(subj, '.')+1]
+	found, ok := in.known[string(prefix)]
+	if ok {
+		return found
+	}
+	all := string(prefix) + string(subject.Any)
+	found = inbox{r.judge(&jsapi.Destination{Subject: all, Use: jsapi.Delivers}), !r.Account.Stored.Overlap(all)}
+	if in.known == nil {
+		in.known = map[string]inbox{}
+	}
+	in.known[string(prefix)] = found
+	return found
 }

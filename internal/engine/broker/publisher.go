@@ -68,12 +68,15 @@ func New(acc *account.Account, seed uint64) *Publisher {
 
 // Bind turns to another account.
 func (p *Publisher) Bind(acc *account.Account) {
-	p.account = acc
+	p.account, p.inboxes = acc, inboxes{}
 	p.cache.Reset(&acc.Subs)
 }
 
 // Forget drops what is remembered of subjects: permissions have changed.
-func (p *Publisher) Forget() { p.cache.Forget() }
+func (p *Publisher) Forget() {
+	p.cache.Forget()
+	p.inboxes = inboxes{}
+}
 
 // next is xorshift64*: good enough to spread messages over the members of a
 // group, and private to the publisher.
@@ -240,8 +243,8 @@ func (p *Publisher) Repeat(m *wire.Msg) {
 // Repeats publishes the messages at the front of buf that repeat the subject of the last
 // one, which was gathered, without a lookup for each: a run of them at most,
 // so that a client that subscribes meanwhile does not wait for the end of the batch. It returns how many bytes
-// of buf they take, how many they are and how much they carry.
-func (p *Publisher) Repeats(from *wire.Parser, buf []byte) (used, msgs, carried int) {
+// of buf they take, how many they are and how much they carry. With limited, it stops at a header that needs a Check.
+func (p *Publisher) Repeats(from *wire.Parser, buf []byte, limited bool) (used, msgs, carried int) {
 	hit := p.last
 	if hit == nil {
 		return 0, 0, 0
@@ -254,7 +257,7 @@ func (p *Publisher) Repeats(from *wire.Parser, buf []byte) (used, msgs, carried 
 			m = &p.run[len(p.run)-1]
 		}
 		n := from.Repeat(buf[used:], m)
-		if n == 0 {
+		if n == 0 || limited && m.Header > 0 && mayNameSubjects(m.Body[:m.Header]) {
 			if wanted {
 				p.run = p.run[:len(p.run)-1]
 			}

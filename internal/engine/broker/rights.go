@@ -75,12 +75,26 @@ func (r *Rights) judge(d *jsapi.Destination) access {
 		if r.mayRequest(subj) || slices.ContainsFunc(d.Instead, func(s string) bool { return r.mayRequest([]byte(s)) }) {
 			return granted
 		}
-	case r.mayPublish(subj):
+	case d.Use == jsapi.Publishes:
+		if r.mayPublish(subj) {
+			return granted
+		}
+	case r.maySendStored(subj):
 		return granted
-	case d.Use == jsapi.Delivers && r.mayReceive(subj, []byte(d.Queue)) && !r.stored(subj):
+	case r.mayReceive(subj, []byte(d.Queue)) && !r.stored(subj):
 		return unstored
 	}
 	return denied
+}
+
+// maySendStored is mayPublish for the messages of a consumer. They keep their own subjects, and a bucket would store
+// them under those, so permission for some of its keys is not enough.
+func (r *Rights) maySendStored(subj []byte) bool {
+	if !r.mayPublish(subj) {
+		return false
+	}
+	all := jsapi.WholeBucket(subj)
+	return all == nil || r.mayPublish(all)
 }
 
 // mayPublish reports whether the user may publish to everything that matches pattern. Mappings apply to some of the
@@ -99,7 +113,7 @@ func (r *Rights) mayPublishAsIs(pattern []byte) bool {
 		return r.Sender.MayPublish(pattern)
 	}
 	set := r.Sender.Permissions()
-	return set.CanPublishAll(pattern)
+	return set.CanPublishAll(pattern) && r.Sender.MayPublish(pattern) // that also knows other forms of a subject
 }
 
 // mayRequest reports whether the user could send an API request to subj, in which a wildcard is an ordinary token.
@@ -110,8 +124,12 @@ func (r *Rights) mayRequest(subj []byte) bool {
 			r.Account.Mappings().Meets(subj) && r.allMapped(subj, func(to []byte) bool { return r.importsService(to, r.importer.mayRequest) })
 	case r.Sender == nil:
 		return true
-	case r.remote || !r.Account.Mappings().Meets(subj):
+	case !r.Account.Mappings().Meets(subj):
 		return r.Sender.MayPublish(subj)
+	case r.remote: // a mapping that only removes the domain leaves the request as it is
+		return r.Sender.MayPublish(subj) && r.allMapped(subj, func(to []byte) bool {
+			return perm.IsControl(subj) && perm.IsControl(to) || r.Sender.MayPublish(to)
+		})
 	}
 	return r.allMapped(subj, r.Sender.MayPublish)
 }

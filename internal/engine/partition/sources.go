@@ -142,7 +142,9 @@ func (t *target) AfterProposed(run func()) {
 
 // Send implements sourcing.Host.
 func (t *target) Send(subject, header []byte) {
-	t.out.pub.MayControl = perm.IsFlowControl(subject) // the other side chose the subject
-	(*Partition)(t).out.send(subject, nil, header, nil)
+	t.out.pub.MayControl = perm.IsFlowControl(subject)
+	if t.out.pub.MayControl || jsapi.IsInbox(subject) { // the other side chose the subject, and may be a user
+		(*Partition)(t).out.send(subject, nil, header, nil)
+	}
 	t.out.pub.MayControl = false
 }

@@ -73,7 +73,8 @@ func (r *request) backupStream() {
 	case q.DeliverSubject == "":
 		r.fail(jsapi.ErrBadRequest)
 		return
-	case !subject.ValidLiteral(q.DeliverSubject) || refusedDestination(q.Destinations(), nil, r.denied) != nil:
+	case !subject.ValidLiteral(q.DeliverSubject), refusedDestination(q.Destinations(), nil, r.denied) != nil,
+		storesSubject(p.Assignment().Config, q.DeliverSubject) && !jsapi.IsInbox([]byte(q.DeliverSubject)): // it would store its own backup
 		r.fail(jsapi.ErrSnapshotDeliverSubjectInvalid)
 		return
 	}

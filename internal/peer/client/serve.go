@@ -273,7 +273,7 @@ func (c *Client) publisher() *broker.Publisher {
 
 // repeats publishes messages at the start of buf that differ from the previous one only in their payload.
 func (c *Client) repeats(buf []byte) int {
-	used, msgs, carried := c.pub.Repeats(c.parser, buf)
+	used, msgs, carried := c.pub.Repeats(c.parser, buf, c.seen.Permissions.LimitsPublishing())
 	c.batch.msgs += int64(msgs)
 	c.batch.bytes += int64(carried)
 	return used
@@ -321,8 +321,8 @@ func (c *Client) publish(m *wire.Msg) {
 			c.answered(m.Subject)
 		}
 	}
-	limited := g.Permissions.LimitsPublishing()
-	if len(m.Reply) > 0 && isReservedReply(m) || limited && !p.Check(m, came) {
+	checked := g.Permissions.LimitsPublishing() && broker.NeedsCheck(m)
+	if len(m.Reply) > 0 && isReservedReply(m) || checked && !p.Check(m, came) {
 		c.refuse(fmt.Sprintf("Permissions Violation for Publish with Reply of %q", m.Reply))
 		c.log(slog.LevelError, fmt.Sprintf("Publish Violation - Reply %q", m.Reply))
 		return
@@ -335,7 +335,7 @@ func (c *Client) publish(m *wire.Msg) {
 	}
 	// The next message of the same kind needs no checks and no response. The publisher knows whether it can be batched
 	// with this one.
-	c.alike = hit.Verdict == allowed && !opts.Verbose && !opts.Pedantic && !p.Remaps(came) && !(limited && broker.MayNameDestinations(m))
+	c.alike = hit.Verdict == allowed && !opts.Verbose && !opts.Pedantic && !checked && !p.Remaps(came)
 	// From here on, the number of recipients only matters if there is a reply subject.
 	asks := opts.NoResponders && len(m.Reply) > 0
 	if p.Publish(m, hit, !asks && !c.cfg.Trace) == 0 && asks {
@@ -361,7 +361,7 @@ func (c *Client) judge(g *grant, subj []byte) uint8 {
 	switch {
 	case isReserved(subj):
 		return reserved
-	case g.Permissions.LimitsPublishing() && hasPrefix(subj, "$JS.") && !hasPrefix(subj, "$JS.API.") && !hasPrefix(subj, "$JS.ACK."):
+	case g.Permissions.LimitsPublishing() && mayHaveDomain(subj):
 		if !g.Permissions.CanPublishIn(c.host.Config().Info.Domain, subj) {
 			return denied
 		}
@@ -369,6 +369,11 @@ func (c *Client) judge(g *grant, subj []byte) uint8 {
 		return denied
 	}
 	return allowed
+}
+
+// mayHaveDomain reports whether subj may begin with the API prefix of a domain.
+func mayHaveDomain(subj []byte) bool {
+	return len(subj) > 8 && string(subj[:4]) == "$JS." && string(subj[4:8]) != "API." && string(subj[4:8]) != "ACK."
 }
 
 func (c *Client) isOpenReply(subj []byte) bool {

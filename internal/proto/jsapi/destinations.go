@@ -57,6 +57,19 @@ func IsInbox(subj []byte) bool {
 	return has("_INBOX") || has("_R_.") || has("$JSC.") || has("$JS.M.") || has("$JS.S.") || has("$SYS._INBOX.") || has("$MQTT.reply.")
 }
 
+// WholeBucket returns the pattern for all subjects of the key-value or object bucket that subj belongs to, or nil.
+func WholeBucket(subj []byte) []byte {
+	if len(subj) == 0 || subj[0] != '$' {
+		return nil
+	}
+	at := DomainLen(string(subj))
+	tokens := bytes.SplitN(subj[at:], dot, 3)
+	if kind := string(tokens[0]); len(tokens) < 3 || kind != "$KV" && kind != "$O" && kind != "$OBJ" {
+		return nil
+	}
+	return append(bytes.Clone(subj[:len(subj)-len(tokens[2])]), subject.Rest)
+}
+
 // Configures reports whether subj is a call whose body may name destinations, in any domain. Every acknowledgement and
 // pull passes here, so it only compares slices of constant length, which need no calls.
 func Configures(subj []byte) bool {
