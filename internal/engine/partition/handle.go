@@ -5,6 +5,7 @@ import (
 
 	"dunlin/internal/core/stream"
 	"dunlin/internal/core/sublist"
+	"dunlin/internal/engine/lookup"
 	"dunlin/internal/proto/jsapi"
 )
 
@@ -71,16 +72,22 @@ func (h Handle) HasRevision(revision uint64) bool {
 }
 
 // Deleted lists the sequences without a message, from the first message on.
-func (h Handle) Deleted() []uint64 { return h.p.reader.deleted() }
+func (h Handle) Deleted() []uint64 {
+	list, err := lookup.Deleted(h.p.replica.Store)
+	if err != nil {
+		h.p.replica.Fence(err)
+	}
+	return list
+}
 
 // Subjects returns one page of the subjects that match filter, with their number of messages.
 func (h Handle) Subjects(filter string, offset int) (map[string]uint64, jsapi.Page) {
-	return h.p.reader.subjects(filter, offset)
+	return lookup.Subjects(h.p.replica.Store, filter, offset)
 }
 
 // GetMsg returns the message that a request asks for, if there is one.
 func (h Handle) GetMsg(q *jsapi.MsgGetRequest) (stream.Message, bool, error) {
-	return h.p.reader.find(q)
+	return lookup.Find(h.p.replica.Store, q)
 }
 
 // DeleteMsg removes a message. With erase, it calls done once the message has been overwritten on the disk.

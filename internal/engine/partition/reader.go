@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"dunlin/internal/core/stream"
+	"dunlin/internal/engine/lookup"
 	"dunlin/internal/proto/jsapi"
 	"dunlin/internal/proto/subject"
 	"dunlin/internal/proto/wire"
@@ -20,9 +21,6 @@ const (
 	endOfBatch = "204 EOB"
 )
 
-// directSubjectsMax limits the subjects whose last messages one request may get.
-const directSubjectsMax = 1024
-
 // reader finds the stored messages that clients ask for.
 type reader struct{ p *Partition }
 
@@ -33,7 +31,7 @@ func (rd *reader) direct(reply []byte, q *jsapi.MsgGetRequest) {
 	case q.Batch != 0:
 		rd.directBatch(reply, q)
 	default:
-		m, ok, err := rd.find(q)
+		m, ok, err := lookup.Find(rd.p.replica.Store, q)
 		rd.answerWith(reply, &m, ok, err, q.NoHeaders)
 	}
 }
@@ -100,7 +98,7 @@ const directBytesMax = 32 << 20
 func (rd *reader) directBatch(reply []byte, q *jsapi.MsgGetRequest) {
 	seq := max(q.Seq, 1)
 	if q.StartTime != nil {
-		seq = rd.sequenceAt(jsapi.Nanos(*q.StartTime))
+		seq = lookup.SequenceAt(rd.p.replica.Store, jsapi.Nanos(*q.StartTime))
 	}
 	filters := q.NextOf
 	if q.NextFor != "" {
@@ -150,9 +148,9 @@ func (rd *reader) directLasts(reply []byte, q *jsapi.MsgGetRequest) {
 		upTo = min(upTo, q.UpToSeq)
 	}
 	if q.UpToTime != nil {
-		upTo = min(upTo, rd.sequenceAt(jsapi.Nanos(*q.UpToTime))-1)
+		upTo = min(upTo, lookup.SequenceAt(rd.p.replica.Store, jsapi.Nanos(*q.UpToTime))-1)
 	}
-	lasts, ok := rd.lastsOf(q.MultiLast, upTo)
+	lasts, ok := lookup.Lasts(rd.p.replica.Store, q.MultiLast, upTo)
 	switch {
 	case !ok:
 		rd.p.out.answerStatus(reply, tooMany)
@@ -176,101 +174,4 @@ func (rd *reader) directLasts(reply []byte, q *jsapi.MsgGetRequest) {
 		left -= size
 	}
 	rd.endBatch(reply, &pos)
-}
-
-// lastsOf finds, for each subject that matches a filter, the last message up to a sequence; ok is false if there are
-// too many.
-func (rd *reader) lastsOf(filters []string, upTo uint64) (lasts []uint64, ok bool) {
-	var older []string
-	for _, f := range filters {
-		rd.p.replica.Store.Subjects(f, func(name []byte, first, last, _ uint64) bool {
-			switch {
-			case last <= upTo:
-				lasts = append(lasts, last)
-			case first <= upTo:
-				older = append(older, string(name))
-			}
-			return len(lasts)+len(older) <= 2*directSubjectsMax
-		})
-	}
-	for _, name := range older {
-		if last := rd.p.replica.Store.LastUpTo([]byte(name), upTo); last > 0 {
-			lasts = append(lasts, last)
-		}
-	}
-	slices.Sort(lasts)
-	lasts = slices.Compact(lasts) // two filters may match the same subject
-	return lasts, len(lasts) <= directSubjectsMax
-}
-
-// deletedMax limits how many sequences a response lists.
-const deletedMax = 1 << 20
-
-// deleted lists the sequences without a message, from the first message on.
-func (rd *reader) deleted() (list []uint64) {
-	err := rd.p.replica.Store.Gaps(func(from, to uint64) bool {
-		for ; from <= to && len(list) < deletedMax; from++ {
-			list = append(list, from)
-		}
-		return len(list) < deletedMax
-	})
-	if err != nil {
-		rd.p.replica.Fence(err)
-	}
-	return list
-}
-
-// subjects returns one page of the subjects that match filter, with their number of messages.
-func (rd *reader) subjects(filter string, offset int) (map[string]uint64, jsapi.Page) {
-	page := jsapi.Page{Offset: max(0, offset), Limit: jsapi.SubjectsPageMax}
-	list := map[string]uint64{}
-	rd.p.replica.Store.Subjects(filter, func(name []byte, _, _, count uint64) bool {
-		if page.Total >= page.Offset && len(list) < page.Limit {
-			list[string(name)] = count
-		}
-		page.Total++
-		return true
-	})
-	if page.Total == 0 {
-		return nil, jsapi.Page{}
-	}
-	return list, page
-}
-
-// find returns the single message that a request asks for.
-func (rd *reader) find(q *jsapi.MsgGetRequest) (stream.Message, bool, error) {
-	p := rd.p
-	seq := q.Seq
-	switch {
-	case q.LastFor != "":
-		seq = p.replica.Store.LastOf([]byte(q.LastFor))
-	case q.NextFor != "" || q.StartTime != nil:
-		if q.StartTime != nil {
-			seq = rd.sequenceAt(jsapi.Nanos(*q.StartTime))
-		}
-		var filters []string
-		if q.NextFor != "" {
-			filters = []string{q.NextFor}
-		}
-		m, ok := p.replica.Store.Next(filters, seq)
-		if !ok {
-			return stream.Message{}, false, p.replica.Store.Err()
-		}
-		seq = m.Seq
-	}
-	return p.replica.Store.Load(seq)
-}
-
-// sequenceAt is the first sequence at or after a time.
-func (rd *reader) sequenceAt(time int64) uint64 {
-	low, high := rd.p.replica.Store.First(), rd.p.replica.Store.Last()+1
-	for low < high {
-		middle := low + (high-low)/2
-		if m, ok := rd.p.replica.Store.Next(nil, middle); !ok || m.Time >= time {
-			high = middle
-		} else {
-			low = m.Seq + 1
-		}
-	}
-	return low
 }
