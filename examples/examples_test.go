@@ -39,7 +39,7 @@ func buildAndRun(m *testing.M) int {
 		return 1
 	}
 	defer os.RemoveAll(dir)
-	cmd := exec.Command("go", "build", "-ldflags=-s", "-o", dir, "./cmd/dunlin", "./examples/publisher", "./examples/subscriber", "./examples/streams", "./examples/embed")
+	cmd := exec.Command("go", "build", "-ldflags=-s -X dunlin/internal/base/task.tested=yes", "-o", dir, "./cmd/dunlin", "./examples/publisher", "./examples/subscriber", "./examples/streams", "./examples/embed")
 	cmd.Dir = ".."
 	if out, err := cmd.CombinedOutput(); err != nil {
 		fmt.Fprintf(os.Stderr, "%s: %v\n%s", cmd, err, out)

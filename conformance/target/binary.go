@@ -115,9 +115,9 @@ func Dunlin(ctx context.Context) (Binary, error) {
 	return Binary{Path: path, Name: "dunlin"}, build(ctx, root, path)
 }
 
-// build builds the server from the checkout at root.
+// build builds the server from the checkout at root. It exits at any panic, so that no test can overlook one.
 func build(ctx context.Context, root, path string) error {
-	cmd := exec.CommandContext(ctx, "go", "build", "-o", path, "./cmd/dunlin")
+	cmd := exec.CommandContext(ctx, "go", "build", "-ldflags=-X dunlin/internal/base/task.tested=yes", "-o", path, "./cmd/dunlin")
 	cmd.Dir = root
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("build the server in %s: %w\n%s", root, err, out)

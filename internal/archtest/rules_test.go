@@ -116,6 +116,11 @@ func rules() []rule {
 			one("internal/peer/conn/a.go", "package conn\nimport \"sync\"\ntype t struct{ wg sync.WaitGroup }\nfunc (x *t) f() {\n\tx.wg.Go(nil)\n\tvar g sync.WaitGroup\n\tg.Go(nil)\n}\n", "a.go:5:", "a.go:7:"),
 			one("internal/peer/conn/a.go", "package conn\nfunc f(tasks interface{ Go(func()) }) { tasks.Go(nil) }\n"),
 		}},
+		{"locks are released", locksAreReleased, []sample{
+			one("server/a.go", "package a\nfunc f() { mu.Lock(); g() }\nfunc g() { mu.Unlock() }\nfunc Lock() { mu.Lock() }\n"),
+			one("server/a.go", "package a\nfunc f() { mu.Lock(); g() }\nfunc g() { other.Lock(); other.Unlock() }\n", "f returns with a lock held"),
+			one("server/a.go", "package a\nfunc f() func() { mu.Lock(); return func() { mu.Unlock() } }\n", "f returns with a lock held"),
+		}},
 		{"functions and files are short", sizes, []sample{
 			one("a/a.go", long(functionLinesMax+1), "a/a.go f: 81 lines"),
 			one("a/a.go", long(functionLinesMax)),

@@ -6,6 +6,8 @@
 // Await lets a goroutine wait for a condition without polling. The code that changes it notifies a Signal. A
 // Worklist tells a periodic task which of many items need it.
 //
+// Contain limits what a panic costs to one connection, request or stream (docs/adr/0020).
+//
 // Does not own: what the goroutines do, how they are unblocked (a reader waiting for a socket ends when the socket is
 // closed, not when its context is cancelled), or timers, apart from the functions they run (Run).
 //
@@ -17,5 +19,6 @@
 //     returned.
 //   - After Close has returned, nothing in the group or in a group below it runs, and nothing can be started in them
 //     again.
-//   - A panic is never recovered: a server must not go on after one of its tasks has broken its own invariants.
+//   - A panic ends the process, unless it happens inside Contain and has interrupted no function that takes a lock or
+//     that another goroutine may be waiting for. exclusive.txt lists those; internal/archtest keeps it up to date.
 package task

@@ -15,3 +15,11 @@ func (m *LongMutex) Lock() {
 }
 
 func (m *LongMutex) Unlock() { <-m.held }
+
+// Locked calls fn while it holds l. A panic in a function that takes a lock itself cannot be contained, wherever in that
+// function it happens; with Locked, that is only true of fn.
+func Locked(l sync.Locker, fn func()) {
+	l.Lock()
+	fn()
+	l.Unlock()
+}

@@ -15,7 +15,8 @@ const namesMax = 16
 // tree is shared by all groups under one root. With one lock for the whole tree, Go can check that no group above is
 // closed and count the goroutine in all of them in one step. The lock is taken only when a goroutine starts or ends.
 type tree struct {
-	mu sync.Mutex
+	mu     sync.Mutex
+	panics panics
 }
 
 // Group is a set of goroutines that end together. Use NewGroup or Child to create one.
