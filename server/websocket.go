@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync/atomic"
 
+	"dunlin/internal/base/task"
 	"dunlin/internal/base/websocket"
 	"dunlin/internal/ops/config"
 	"dunlin/internal/ops/status"
@@ -140,7 +141,10 @@ func (p *webSocket) listen(opts *Options) error {
 			return
 		}
 		upgrade := func(ctx context.Context) {
-			if serve := p.handshake(ctx, nc); serve != nil {
+			var serve func()
+			if p.group.Contain(task.Connection, nc.RemoteAddr().String, func() { serve = p.handshake(ctx, nc) }) != nil {
+				p.logClose("refused WebSocket client", nc.Close())
+			} else if serve != nil {
 				serve()
 			}
 		}

@@ -123,11 +123,16 @@ func (c *Client) Run(context.Context) {
 		growOther()
 	}
 	c.debug("Client connection created")
-	greet := c.greet
-	if c.speaks != nil {
-		greet = func() ([]byte, bool) { return nil, c.greetOther() }
-	}
-	if first, ok := greet(); ok {
+	var first []byte
+	greeted := false
+	contain(c, func() {
+		if c.speaks != nil {
+			greeted = c.greetOther()
+		} else {
+			first, greeted = c.greet()
+		}
+	})
+	if greeted {
 		c.read(first)
 		return
 	}
@@ -162,7 +167,10 @@ func (c *Client) finish() {
 	c.conn.StopTimer()
 	c.expireAt(time.Time{})
 	c.debug("Client connection closed: " + c.ClosedFor().String())
-	if c.speaks != nil {
+	if c.speaks != nil && c.pub != nil {
+		c.adopt() // a will needs the current permissions
+	}
+	if c.speaks != nil && !contain(c, func() { c.speaks.Left(c.ClosedFor()); c.settle() }) {
 		c.speaks.Left(c.ClosedFor())
 	}
 	c.rememberSubs()

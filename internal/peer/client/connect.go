@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"time"
 
+	"dunlin/internal/base/task"
 	"dunlin/internal/base/tlsconf"
 	"dunlin/internal/core/account"
 	"dunlin/internal/core/perm"
@@ -88,9 +89,7 @@ func (c *Client) login(opts *wire.Connect, implicit bool) bool {
 		named.User = c.cfg.Auth.NoAuthUser()
 		c.opts.Store(&named)
 	}
-	c.subsMu.Lock()
-	c.setGrant(ident, opts)
-	c.subsMu.Unlock()
+	task.Locked(&c.subsMu, func() { c.setGrant(ident, opts) })
 	// A reload may have skipped this client because it had no grant yet.
 	if now := c.host.Config(); (now.Auth != c.cfg.Auth || now.Auth.Outdated(ident)) && !c.Reauthorize() {
 		c.stopped = true

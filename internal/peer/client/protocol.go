@@ -31,12 +31,13 @@ type Protocol interface {
 	LastWords(reason sysapi.CloseReason) []byte
 	// Rest comes before the client is parked: it gives back what an idle one does not need.
 	Rest()
-	// Left comes when the connection has ended. The client can still publish.
+	// Left comes when the connection has ended. The client can still publish. If that panics, Left is called once
+	// more, and has to do the rest.
 	Left(reason sysapi.CloseReason)
 }
 
 // Speak has the client speak p. It comes before Run.
-func (c *Client) Speak(p Protocol) { c.speaks = p }
+func (c *Client) Speak(p Protocol) { c.speaks = &translator{Protocol: p, client: c} }
 
 // greetOther does what comes before another protocol than that of NATS: TLS, unless that was done for WebSocket.
 func (c *Client) greetOther() bool {

@@ -12,5 +12,5 @@
 //
 // Invariants: bytes are sent in the order of Commit; pending is the number of bytes committed but not yet taken by the
 // socket, and is limited (beyond the limit, the connection is closed as a slow consumer); an idle connection holds no
-// buffer. Nothing is appended once Close has begun.
+// buffer. Nothing is appended once Close has begun. A panic of the reader closes the connection (docs/adr/0020).
 package conn

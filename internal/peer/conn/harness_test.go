@@ -67,6 +67,12 @@ func (f consumerFunc) Consume(buf []byte) (n, need int, ok bool) { return f(buf)
 
 func (consumerFunc) EndBatch() {}
 
+// reader makes a conn.Reader of a conn.Consumer.
+type reader struct{ conn.Consumer }
+
+func (reader) Label() string { return "test" }
+func (reader) Abandon()      {}
+
 // ignore consumes everything.
 var ignore = consumerFunc(func(buf []byte) (int, int, bool) { return len(buf), 0, true })
 
@@ -88,7 +94,7 @@ func wrap(t testing.TB, nc net.Conn, lim conn.Limits) *end {
 // start reads until the connection ends, then finishes it.
 func (e *end) start(r conn.Consumer) {
 	e.group.Go("reader", func(context.Context) {
-		e.read <- e.ReadLoop(r, nil)
+		e.read <- e.ReadLoop(reader{r}, nil)
 		_ = e.Finish() // returns an error if the socket was already closed
 		close(e.done)
 	})

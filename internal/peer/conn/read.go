@@ -10,6 +10,7 @@ import (
 
 	"dunlin/internal/base/bufpool"
 	"dunlin/internal/base/netx"
+	"dunlin/internal/base/task"
 	"dunlin/internal/proto/sysapi"
 )
 
@@ -29,6 +30,16 @@ type Consumer interface {
 	// EndBatch is called when there is nothing more to read for now, or when so much has been processed that the
 	// receivers should not have to wait any longer: it writes the results.
 	EndBatch()
+}
+
+// Reader is the Consumer of a whole connection.
+type Reader interface {
+	Consumer
+	// Label names the connection in the log.
+	Label() string
+	// Abandon is the last call after a panic, which has closed the connection. It drops the input that was not carried
+	// out, and flushes the queues that others expect this reader to flush.
+	Abandon()
 }
 
 // batchReads is the maximum number of reads per batch. A read returns only one or two large messages, and each write
@@ -162,39 +173,48 @@ func (c *Conn) rests(in *inbound, err error) (leave, goOn bool) {
 	return len(in.buf) == 0, len(in.buf) > 0
 }
 
-// ReadLoop reads until either side ends the connection, and returns why it stopped (nil if r ended it). first was read
-// before.
-func (c *Conn) ReadLoop(r Consumer, first []byte) (err error) {
+// ReadLoop reads until either side ends the connection, and returns why it stopped (nil if r or a panic ended it). first
+// was read before.
+func (c *Conn) ReadLoop(r Reader, first []byte) (err error) {
 	in := &inbound{}
-	defer func() {
-		in.endBatch(r)
-		in.left()
-		bufpool.Put(in.buf)
-		if c.unpacker != nil {
-			bufpool.Put(c.unpacker.in.buf)
-		}
-		if c.frames != nil && err != ErrResting {
-			c.frames.in.Close()
-		}
-	}()
+	panicked := c.group.Contain(task.Connection, r.Label, func() { err = in.readAll(c, r, first) })
+	in.left()
+	if panicked != nil { // the buffers do not return to the pool: something may still refer to them
+		c.Close(sysapi.InternalError)
+		r.Abandon()
+		return nil
+	}
+	bufpool.Put(in.buf)
+	if c.unpacker != nil {
+		bufpool.Put(c.unpacker.in.buf)
+	}
+	if c.frames != nil && err != ErrResting {
+		c.frames.in.Close()
+	}
+	return err
+}
+
+// readAll is ReadLoop without its cleanup. Nothing here is deferred: after a panic, r must not be called again.
+func (in *inbound) readAll(c *Conn, r Consumer, first []byte) error {
 	if len(first) > 0 {
 		in.fit(len(first), 0)
 		in.buf = append(in.buf, first...)
 	}
 	if c.unpacker == nil {
-		err = c.read(r, in)
+		err := c.read(r, in)
+		in.endBatch(r)
 		if c.unpacker == nil || err != nil {
 			return err
 		}
-		in.endBatch(r)
 	}
 	u := c.unpacker
 	u.to = r
-	r = u
-	if err := c.read(r, in); err != nil {
-		return err
+	err := c.read(u, in)
+	if err == nil {
+		err = u.err
 	}
-	return u.err
+	in.endBatch(u)
+	return err
 }
 
 // read is ReadLoop for one consumer, which is first given what in already contains.

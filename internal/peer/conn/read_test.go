@@ -119,7 +119,7 @@ func TestReadingIsTheSameHoweverItIsCut(t *testing.T) {
 				s := &scanner{t: t, until: len(want)}
 				first := want[:min(rnd.IntN(100), len(want))]
 				result := make(chan error, 1)
-				go func() { result <- e.ReadLoop(s, first) }()
+				go func() { result <- e.ReadLoop(reader{s}, first) }()
 				for rest := want[len(first):]; len(rest) > 0; {
 					n := min(1+rnd.IntN(cut), len(rest))
 					if _, err := peer.Write(rest[:n]); err != nil {
@@ -150,7 +150,7 @@ func TestReadLargePayload(t *testing.T) {
 			e, peer := open(t, kind, roomy)
 			s := &scanner{t: t, until: len(want)}
 			result := make(chan error, 1)
-			go func() { result <- e.ReadLoop(s, nil) }()
+			go func() { result <- e.ReadLoop(reader{s}, nil) }()
 			if _, err := peer.Write(want); err != nil {
 				t.Fatal(err)
 			}
@@ -168,7 +168,7 @@ func TestReadEnds(t *testing.T) {
 	for _, kind := range kinds {
 		t.Run(kind, func(t *testing.T) {
 			e, _ := open(t, kind, roomy)
-			if err := e.ReadLoop(consumerFunc(func([]byte) (int, int, bool) { return 0, 0, false }), []byte("x")); err != nil {
+			if err := e.ReadLoop(reader{consumerFunc(func([]byte) (int, int, bool) { return 0, 0, false })}, []byte("x")); err != nil {
 				t.Errorf("ended by the consumer on the first bytes: %v", err)
 			}
 			e, peer := open(t, kind, roomy)
@@ -214,7 +214,7 @@ func TestFirst(t *testing.T) {
 	// The deadline of First must not affect ReadLoop.
 	s := &scanner{t: t, until: 10}
 	result := make(chan error, 1)
-	go func() { result <- e.ReadLoop(s, append([]byte("L"), p[:n]...)) }()
+	go func() { result <- e.ReadLoop(reader{s}, append([]byte("L"), p[:n]...)) }()
 	if _, err := peer.Write([]byte("more\n")); err != nil {
 		t.Fatal(err)
 	}

@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"time"
 
+	"dunlin/internal/base/task"
 	"dunlin/internal/proto/jsapi"
 	"dunlin/internal/proto/subject"
 	"dunlin/internal/proto/wire"
@@ -40,9 +41,7 @@ func (e *entrance) message() {
 		return
 	}
 	if r.answers != nil && len(m.Reply) > 0 {
-		c.Lock()
-		c.answers.Open(withoutWays(m.Reply), c.Now())
-		c.Unlock()
+		task.Locked(c, func() { c.answers.Open(withoutWays(m.Reply), c.Now()) })
 	}
 	if m.Header > 0 {
 		e.bindRequester(m)
@@ -74,9 +73,9 @@ func (e *entrance) mayCome(m *wire.Msg) bool {
 	if r.replies == nil {
 		return false
 	}
-	c.Lock()
-	defer c.Unlock()
-	return c.replies.Take(withoutWays(m.Subject), c.Now())
+	expected := false
+	task.Locked(c, func() { expected = c.replies.Take(withoutWays(m.Subject), c.Now()) })
+	return expected
 }
 
 // smuggles reports whether m comes from a consumer, and would be stored under a subject that f does not allow. A stream

@@ -128,7 +128,7 @@ func (c *Conn) Open(s Setup) {
 
 // Serve reads for r until the connection ends.
 func (c *Conn) Serve(r conn.Consumer) {
-	if err := c.ReadLoop(r, nil); !conn.Quiet(err) {
+	if err := c.ReadLoop(reader{r, c}, nil); !conn.Quiet(err) {
 		reason := sysapi.ReadError
 		if errors.Is(err, conn.ErrCorrupt) {
 			reason = sysapi.ProtocolViolation

@@ -165,17 +165,17 @@ func (c *conn) handleAck(p mqttwire.Packet) error {
 	if p.Type == mqttwire.Pubrec && code < mqttwire.CodeUnspecified {
 		to = mqttsession.Received
 	}
-	c.queue.Lock()
-	switch {
-	case id <= mqttsession.LogIDs:
-		known = c.log.Acknowledge(id, to)
-	case id <= mqttsession.LogIDs+mqttsession.RetainedIDs:
-		known = c.retained.handleAck(id, to)
-	default:
-		known = c.groups.handleAck(id, to)
-	}
-	c.session.Changed, c.log.Blocked, c.acked = true, false, true
-	c.queue.Unlock()
+	task.Locked(c.queue, func() {
+		switch {
+		case id <= mqttsession.LogIDs:
+			known = c.log.Acknowledge(id, to)
+		case id <= mqttsession.LogIDs+mqttsession.RetainedIDs:
+			known = c.retained.handleAck(id, to)
+		default:
+			known = c.groups.handleAck(id, to)
+		}
+		c.session.Changed, c.log.Blocked, c.acked = true, false, true
+	})
 	if to == mqttsession.Received && known { // store first, or a crash would send the message again
 		c.session.saveThenSend(mqttwire.AppendAck(nil, mqttwire.Pubrel, id, mqttwire.CodeSuccess, c.version))
 	} else if to == mqttsession.Received {
@@ -193,9 +193,7 @@ func (c *conn) handleDisconnect(p mqttwire.Packet) error {
 		if !c.session.persistent && *expiry > 0 {
 			return errExpiry
 		}
-		c.queue.Lock()
-		c.session.expiry, c.session.persistent = *expiry, *expiry > 0
-		c.queue.Unlock()
+		task.Locked(c.queue, func() { c.session.expiry, c.session.persistent = *expiry, *expiry > 0 })
 	}
 	if code != mqttwire.CodeDisconnectWithWill {
 		c.will = nil
@@ -265,12 +263,12 @@ func (c *conn) EndBatch() {
 	c.publisher.flushCounts()
 	if c.acked { // fill the room that the acknowledgements have made
 		c.acked = false
-		c.queue.Lock()
-		if !c.queue.Closing() {
-			c.log.readBatch()
-			c.retained.readReplay()
-		}
-		c.queue.Unlock()
+		task.Locked(c.queue, func() {
+			if !c.queue.Closing() {
+				c.log.readBatch()
+				c.retained.readReplay()
+			}
+		})
 	}
 	c.Rest()
 }

@@ -8,6 +8,7 @@ import (
 	"math"
 	"time"
 
+	"dunlin/internal/base/task"
 	"dunlin/internal/proto/mqttwire"
 	"dunlin/internal/proto/sysapi"
 	"dunlin/internal/proto/wire"
@@ -60,22 +61,20 @@ func (c *conn) handleConnect(p mqttwire.Packet) error {
 		return err
 	}
 	c.will = will
-	c.queue.Lock()
-	c.window = min(numberOr(h.Props, mqttwire.ReceiveMax, windowMax), windowMax)
-	c.writer.packetMax = numberOr(h.Props, mqttwire.MaxPacketSize, math.MaxInt)
-	c.writer.aliasMax = min(numberOr(h.Props, mqttwire.TopicAliasMax, 0), aliasMax)
-	c.log.Connect(c.window, c.writer.writePubrel)
-	c.version, c.publisher.payloadMax = h.Version, c.client.MaxPayload()
-	c.queue.Unlock()
+	task.Locked(c.queue, func() {
+		c.window = min(numberOr(h.Props, mqttwire.ReceiveMax, windowMax), windowMax)
+		c.writer.packetMax = numberOr(h.Props, mqttwire.MaxPacketSize, math.MaxInt)
+		c.writer.aliasMax = min(numberOr(h.Props, mqttwire.TopicAliasMax, 0), aliasMax)
+		c.log.Connect(c.window, c.writer.writePubrel)
+		c.version, c.publisher.payloadMax = h.Version, c.client.MaxPayload()
+	})
 	c.state.Or(connackSent)
 	c.client.Reply(mqttwire.AppendConnack(nil, h.Version, r != nil, mqttwire.CodeSuccess, c.connackProperties(&h)))
 	if r != nil {
 		c.session.resume(r)
 	}
 	// The first subscription or the next tick stores the session, but not before it has been fully restored.
-	c.queue.Lock()
-	c.session.Changed = c.session.persistent
-	c.queue.Unlock()
+	task.Locked(c.queue, func() { c.session.Changed = c.session.persistent })
 	c.watchKeepAlive(h.KeepAlive)
 	return nil
 }

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"time"
 
+	"dunlin/internal/base/task"
 	"dunlin/internal/core/mqttsession"
 	"dunlin/internal/proto/jsapi"
 	"dunlin/internal/proto/mqttwire"
@@ -106,11 +107,7 @@ func (r *qos2Receiver) handlePublish(m *mqttwire.Message) error {
 	if err := c.session.ensureRecorded(); err != nil {
 		return err
 	}
-	c.queue.Lock()
-	ok := c.acker.Expect(mqttwire.Pubrec, m.ID, 1)
-	h := r.Get(m.ID)
-	stored, cache := h.Stored(), h == nil && !r.Full()
-	c.unlock(stored && c.acker.resolveStore(mqttwire.Pubrec, m.ID, mqttwire.CodeSuccess))
+	ok, stored, cache := r.expect(m.ID)
 	switch {
 	case !ok:
 		return errTooManyPending
@@ -152,12 +149,26 @@ func (r *qos2Receiver) answerRepeat(m *mqttwire.Message) (bool, error) {
 	return true, nil
 }
 
-func (r *qos2Receiver) handlePubrel(id uint16) (err error) {
+// expect prepares the PUBREC for a message, and sends it if the message is stored already. ok is false if too many are
+// pending, and cache reports that the message is new and there is room to keep it in memory.
+func (r *qos2Receiver) expect(id uint16) (ok, stored, cache bool) {
 	c := r.conn
 	c.queue.Lock()
+	ok = c.acker.Expect(mqttwire.Pubrec, id, 1)
 	h := r.Get(id)
-	stored := h.Stored()
-	c.queue.Unlock()
+	stored, cache = h.Stored(), h == nil && !r.Full()
+	c.unlock(stored && c.acker.resolveStore(mqttwire.Pubrec, id, mqttwire.CodeSuccess))
+	return ok, stored, cache
+}
+
+func (r *qos2Receiver) handlePubrel(id uint16) (err error) {
+	c := r.conn
+	var h *mqttsession.Held
+	stored := false
+	task.Locked(c.queue, func() {
+		h = r.Get(id)
+		stored = h.Stored()
+	})
 	if !stored {
 		if h, err = r.loadMessage(id); err != nil {
 			return err

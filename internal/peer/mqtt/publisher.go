@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"dunlin/internal/base/bufpool"
+	"dunlin/internal/base/task"
 	"dunlin/internal/core/sublist"
 	"dunlin/internal/proto/jsapi"
 	"dunlin/internal/proto/mqttwire"
@@ -203,9 +204,8 @@ func (p *publisher) publishAndStore(m *mqttwire.Message, ack mqttwire.Type, kind
 		c.acker.acknowledgeNow(ack, m.ID, code)
 		return nil
 	}
-	c.queue.Lock()
-	ok := c.acker.Expect(ack, m.ID, stores)
-	c.queue.Unlock()
+	ok := false
+	task.Locked(c.queue, func() { ok = c.acker.Expect(ack, m.ID, stores) })
 	if !ok {
 		return errTooManyPending
 	}

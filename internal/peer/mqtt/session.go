@@ -7,6 +7,7 @@ import (
 	"math"
 	"time"
 
+	"dunlin/internal/base/task"
 	"dunlin/internal/core/mqttsession"
 	"dunlin/internal/proto/mqttwire"
 )
@@ -84,25 +85,25 @@ func (s *session) loadRecord(ctx context.Context, clean bool) (*mqttsession.Reco
 		return r, nil
 	}
 	// The stream may still have an old record. A persistent session will replace it; a clean one deletes it at its end.
-	c.queue.Lock()
-	defer c.queue.Unlock()
-	s.recorded = !s.persistent
-	if unstored != nil {
-		c.groups.Acks = unstored.acks
-	}
+	task.Locked(c.queue, func() {
+		s.recorded = !s.persistent
+		if unstored != nil {
+			c.groups.Acks = unstored.acks
+		}
+	})
 	return r, nil
 }
 
 // resume restores the session from r. The CONNACK must be in the queue already.
 func (s *session) resume(r *mqttsession.Record) {
 	c := s.conn
-	c.queue.Lock()
-	c.log.Floor, c.log.Flights = r.Floor, r.Flights
-	c.log.Connect(c.window, c.writer.writePubrel)
-	c.retained.Enqueue(r.Retained, c.window, c.writer.writePubrel)
-	c.log.Behind = true // hold messages back until all subscriptions exist, to keep their order
-	s.recorded, s.resuming = true, true
-	c.queue.Unlock()
+	task.Locked(c.queue, func() {
+		c.log.Floor, c.log.Flights = r.Floor, r.Flights
+		c.log.Connect(c.window, c.writer.writePubrel)
+		c.retained.Enqueue(r.Retained, c.window, c.writer.writePubrel)
+		c.log.Behind = true // hold messages back until all subscriptions exist, to keep their order
+		s.recorded, s.resuming = true, true
+	})
 	for _, f := range r.Filters {
 		code := c.subs.addFilter(&mqttwire.Filter{
 			Text: []byte(f.Text), QoS: f.QoS, NoLocal: f.NoLocal, RetainAsPublished: f.RetainAsPublished, RetainHandling: 2,
@@ -111,14 +112,12 @@ func (s *session) resume(r *mqttsession.Record) {
 			c.logError("MQTT client %q resumes its session without the filter %.200q, which is refused now with code %d", f.Text, code)
 		}
 	}
-	c.queue.Lock()
-	s.resuming = false
-	c.queue.Unlock()
+	task.Locked(c.queue, func() { s.resuming = false })
 	c.log.catchUp()
-	c.queue.Lock()
-	c.groups.resumeOwned(r.Own)
-	c.retained.readReplay()
-	c.queue.Unlock()
+	task.Locked(c.queue, func() {
+		c.groups.resumeOwned(r.Own)
+		c.retained.readReplay()
+	})
 	c.acct.removeOffline(s.key)
 	if c.acct.clustered() {
 		s.saveThenSend(nil) // tells other servers that the client is back

@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"strings"
 
+	"dunlin/internal/base/task"
 	"dunlin/internal/core/mqttsession"
 	"dunlin/internal/engine/authn"
 	"dunlin/internal/proto/mqttwire"
@@ -178,9 +179,7 @@ func (t *subscriptions) handleSubscribe(p mqttwire.Packet) error {
 			c.retained.startScan(at, s)
 		}
 	}
-	c.queue.Lock()
-	c.retained.readReplay()
-	c.queue.Unlock()
+	task.Locked(c.queue, func() { c.retained.readReplay() })
 	return nil
 }
 
@@ -296,9 +295,7 @@ func (t *subscriptions) handleUnsubscribe(p mqttwire.Packet) error {
 		}
 		t.codes = append(t.codes, code)
 	}
-	c.queue.Lock()
-	c.retained.Prune(func(filter string) bool { _, ok := t.indexes[filter]; return ok })
-	c.queue.Unlock()
+	task.Locked(c.queue, func() { c.retained.Prune(func(filter string) bool { _, ok := t.indexes[filter]; return ok }) })
 	c.client.Settle()
 	c.session.saveThenSend(mqttwire.AppendSuback(nil, mqttwire.Unsuback, r.ID, t.codes, c.version))
 	return nil

@@ -44,8 +44,9 @@ const (
 	Kicked
 	ProxyNotTrusted
 	ProxyRequired
-	MovedAway    // nats-server has no such reason
-	closeReasons // number of reasons
+	MovedAway     // nats-server has no such reason
+	InternalError // a panic; nats-server has no such reason
+	closeReasons  // number of reasons
 )
 
 var closeText = [closeReasons]string{
@@ -88,6 +89,7 @@ var closeText = [closeReasons]string{
 	ProxyNotTrusted:                   "Proxy Not Trusted",
 	ProxyRequired:                     "Proxy Required",
 	MovedAway:                         "Moved To Another Server",
+	InternalError:                     "Internal Error",
 }
 
 // String returns the text shown in monitoring: "" for NotClosed, and "Unknown State" for an unknown value.
