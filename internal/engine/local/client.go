@@ -3,6 +3,7 @@ package local
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"strconv"
 	"sync"
 	"time"
@@ -287,15 +288,28 @@ func (c *Client) work(ctx context.Context) {
 		}
 		c.pub.Now = time.Now().UnixNano()
 		for i := range batch {
-			m := &batch[i].msg
-			if batch[i].handler != nil {
-				batch[i].handler(m)
-			} else {
-				c.send(m.Subject, m.Reply, m.Header, m.Payload, batch[i].control)
-			}
+			c.do(&batch[i])
 		}
 		c.pub.FlushAll()
 		c.pub.HoldBack(ctx, true)
+	}
+}
+
+// do handles or publishes one message. A panic costs only that message.
+func (c *Client) do(i *item) {
+	m := &i.msg
+	label := func() string { return fmt.Sprintf("Message to %.100q in account %q", m.Subject, c.account.Name) }
+	err := c.group.Contain(task.Request, label, func() {
+		if i.handler != nil {
+			i.handler(m)
+		} else {
+			c.send(m.Subject, m.Reply, m.Header, m.Payload, i.control)
+		}
+	})
+	if old := c.pub; err != nil {
+		old.Abandon()
+		c.pub = broker.New(c.account, uint64(old.Now))
+		c.pub.Cluster, c.pub.Origin, c.pub.Now = old.Cluster, old.Origin, old.Now
 	}
 }
 

@@ -8,5 +8,6 @@
 // in a goroutine that exists while something is waiting. A handler may publish and subscribe.
 //
 // Invariants: the queue is limited; further messages are refused and counted, and a requester gets the error that there
-// is no responder. Messages published by one goroutine are sent in order.
+// is no responder. Messages published by one goroutine are sent in order. A panic of a handler costs only its
+// message.
 package local

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"dunlin/internal/base/task"
 	"dunlin/internal/core/stream"
 	"dunlin/internal/engine/archive"
 	"dunlin/internal/engine/local"
@@ -145,7 +146,8 @@ func (b *backup) send(ctx context.Context, state *jsapi.StreamState, consumers [
 	b.client = local.New(t.Account, t.Env.Tasks, "", rand.Uint64())
 	defer b.client.Close()
 	b.client.Subscribe(b.ack+"*.*", "", b.confirm)
-	err := b.write(ctx, state, consumers)
+	err := task.ErrPanic // unless write returns
+	_ = t.Env.Tasks.Contain(task.Request, func() string { return "Backup of " + b.p.Name }, func() { err = b.write(ctx, state, consumers) })
 	var header []byte
 	switch {
 	case errors.Is(err, errNoInterest):

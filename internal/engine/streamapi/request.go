@@ -86,7 +86,7 @@ func (r *request) start() {
 	}
 	if !proposingCalls[r.to.Call] {
 		r.serve()
-	} else if !s.queue.add(s.Env.Tasks, r.serve) {
+	} else if !s.queue.add(s.Env.Tasks, func() { r.contain(r.serve) }) {
 		r.fail(jsapi.ErrClusterNotAvail)
 	}
 }
@@ -306,7 +306,7 @@ func (r *request) later(answer func(ctx context.Context)) {
 		answer(r.svc.Env.Tasks.Context())
 		return
 	}
-	if !r.svc.Env.Tasks.Go("ask other servers", answer) {
+	if !r.svc.Env.Tasks.Go("ask other servers", func(ctx context.Context) { r.contain(func() { answer(ctx) }) }) {
 		r.fail(jsapi.ErrClusterNotAvail)
 	}
 }

@@ -143,9 +143,7 @@ func (job *restoreJob) run(ctx context.Context, from *io.PipeReader) {
 	defer stop()
 	defer close(job.read)
 	defer job.room.leave()
-	if job.err = withAdvice(archive.Read(from, job, job.room.limits())); job.err == nil {
-		job.err = job.end()
-	}
+	job.err = job.readArchive(from)
 	if job.err != nil {
 		from.CloseWithError(job.err)
 		job.discard()

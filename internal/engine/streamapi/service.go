@@ -234,7 +234,7 @@ func (s *Service) accept(to *jsapi.Address, m *wire.Msg, b *sublist.Batch, handl
 		r := &request{svc: s, to: to, who: who, msg: m}
 		r.restart = r.start
 		if s.admit() {
-			handle(r)
+			r.contain(func() { handle(r) })
 		} else {
 			r.fail(jsapi.ErrClusterNotAvail)
 		}
