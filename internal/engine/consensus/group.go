@@ -5,12 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"runtime"
 	"slices"
 
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 	"go.etcd.io/raft/v3/tracker"
 
+	"dunlin/internal/base/task"
 	"dunlin/internal/engine/journal"
 )
 
@@ -44,6 +46,7 @@ type Group struct {
 	leader Node   // 0 for none
 	ready  uint64 // the term in which it has told its owner to lead
 	broken error
+	tasks  *task.Group // counts and logs panics
 
 	members Members
 	changes []uint64         // indexes of entries that change them and are not applied yet
@@ -98,10 +101,13 @@ func Open(saved Saved, disk Disk, budget *Budget, up func(Node) bool, logger *sl
 	return g, err
 }
 
-// contain turns a panic of Raft into an error: one broken group must not end the server.
+// contain turns a panic of Raft into an error: one broken group must not end the server. Raft panics on
+// purpose if its log is wrong or cannot be read. A runtime error is a bug instead, which is left to task.Group.Contain.
 func contain(err *error) {
 	switch r := recover().(type) {
 	case nil:
+	case runtime.Error:
+		panic(r)
 	case error:
 		*err = fmt.Errorf("raft: %w", r)
 	default:
@@ -119,12 +125,14 @@ func (g *Group) step(do func() error) (e Effects, err error) {
 			g.broken = err
 		}
 	}()
-	defer contain(&err)
-	if err := do(); err != nil {
-		return e, err
-	}
-	if g.raft.HasReady() {
-		err = g.collect(&e)
+	panicked := g.tasks.Contain(task.Stream, func() string { return "Raft group" }, func() {
+		defer contain(&err)
+		if err = do(); err == nil && g.raft.HasReady() {
+			err = g.collect(&e)
+		}
+	})
+	if panicked != nil {
+		err = fmt.Errorf("raft: %v", panicked) // not wrapped: the log has failed, and the owner's state is intact
 	}
 	return e, err
 }

@@ -220,6 +220,7 @@ func (gs *Groups) Open(id journal.ID, saved Saved, owner Owner) (*Log, error) {
 		l.journal.Leave()
 		return nil, err
 	}
+	l.group.tasks = gs.o.Tasks
 	l.reads.brought = saved.Applied.Index
 	l.stopped, l.suspended, l.kept, l.asleep, l.backlog, l.outOfSpace = false, false, kept{}, false, nil, false
 	gs.mu.Lock()

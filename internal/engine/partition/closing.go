@@ -47,12 +47,7 @@ func (p *Partition) CloseAfter(last func(*replica.Replica) error) error {
 		done <- err
 	}
 	p.enqueue(nil, op{run: func() { p.leader.stop(finish) }, refuse: func(*jsapi.Error) { finish() }})
-	select {
-	case err := <-done:
-		return err
-	case <-p.env.Tasks.Context().Done():
-		return ErrStopping
-	}
+	return p.env.result(done)
 }
 
 // resume puts a stream that was about to be closed back into service. It runs in the loop.

@@ -360,8 +360,10 @@ func (d *directGets) getLast(subj []byte, m *wire.Msg, b *sublist.Batch) bool {
 		return false
 	}
 	p.checkpointer.lastWork, p.out.pub.Now = p.now(), b.Now
-	last, ok, err := p.replica.Store.Load(p.replica.Store.LastOf(subj))
-	p.reader.answerWith(m.Reply, &last, ok, err, false)
+	p.loop.contain(func() {
+		last, ok, err := p.replica.Store.Load(p.replica.Store.LastOf(subj))
+		p.reader.answerWith(m.Reply, &last, ok, err, false)
+	})
 	// The answer is flushed together with everything else that the requester's batch causes.
 	b.Touched = append(b.Touched, p.out.pub.Touched...)
 	clear(p.out.pub.Touched)

@@ -39,5 +39,6 @@
 //   - A publisher gets an acknowledgement once its command is synced and applied, never before.
 //   - Nothing here depends on how a command is committed: see replica.Log.
 //   - Queues are limited; a client that finds one full gets an error.
+//   - A panic takes the replica offline, and no checkpoint has state from after it.
 //   - An idle partition has no goroutine and no timer.
 package partition

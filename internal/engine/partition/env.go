@@ -187,6 +187,16 @@ func (e *Env) await(all []<-chan struct{}) {
 	}
 }
 
+// result waits for the loop's answer, unless the server is shutting down.
+func (e *Env) result(done <-chan error) error {
+	select {
+	case err := <-done:
+		return err
+	case <-e.Tasks.Context().Done():
+		return ErrStopping
+	}
+}
+
 // Reclaim makes partitions write checkpoints, at most once a second: only then are the files of deleted messages
 // removed. Idle partitions have already written theirs.
 func (e *Env) Reclaim() {

@@ -62,3 +62,13 @@ func (p *Partition) EndCoverLate() {
 		return nil
 	})
 }
+
+// HeldBytes is the size of the messages that were accepted but not applied yet.
+func (p *Partition) HeldBytes() int64 {
+	p.inbox.mu.Lock()
+	defer p.inbox.mu.Unlock()
+	return p.inbox.held
+}
+
+// Corrupt changes the state of the stream without the log. It has to be called in the loop.
+func (p *Partition) Corrupt(command []byte) { _, _ = p.replica.Machine.Apply(command) }

@@ -65,7 +65,7 @@ func (l *leader) transferAfterInbox(transfer func()) {
 	p.subs.subscribe(nil)
 	next := func() { l.transfer(transfer) }
 	p.inbox.mu.Lock()
-	p.inbox.ops = append(p.inbox.ops, op{after: p.inbox.writers.batch, run: next, refuse: func(*jsapi.Error) { next() }})
+	p.inbox.ops = append(p.inbox.ops, op{after: p.inbox.writers.Batch, run: next, refuse: func(*jsapi.Error) { next() }})
 	p.inbox.wake()
 }
 

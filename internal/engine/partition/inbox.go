@@ -15,6 +15,7 @@ import (
 	"dunlin/internal/engine/journal"
 	"dunlin/internal/engine/replica"
 	"dunlin/internal/engine/sourcing"
+	"dunlin/internal/engine/writers"
 	"dunlin/internal/proto/jsapi"
 	"dunlin/internal/proto/wire"
 )
@@ -132,15 +133,15 @@ type inbox struct {
 	commits         []commit
 	unapplied       consensus.Unapplied  // the memory of commits, including those that the loop has taken
 	term            *uint64              // the term in which this server leads, or 0; nil: unchanged
-	failed          error                // the log's error
+	failed          error                // the log's error, or task.ErrPanic
 	known           map[string]*Consumer // the consumers that accept inputs, by name
 	interestChanged []*Consumer          // consumers whose deliver subject has gained or lost subscribers
 	timerFired      bool
-	writers         writers
+	writers         writers.Recent
 }
 
 // op is an API call, or other work, that the loop runs after it has applied the current batch. If the stream has been
-// deleted or stopped by then, refuse is called instead.
+// deleted or stopped by then, refuse is called instead, unless it is nil. It is also called if run panics.
 type op struct {
 	after   uint64
 	run     func()
@@ -152,52 +153,11 @@ type op struct {
 
 func (o op) isWork() bool { return !o.passive }
 
-// writers remembers the most recent publishers: a client that reads its own messages has to wait until they are
-// applied.
-type writers struct {
-	batch  uint64 // the number of the current batch
-	last   []writer
-	others uint64 // the last batch with a message of any other publisher
-}
-
-type writer struct {
-	who   sublist.Sink
-	batch uint64 // the last batch with a message of this publisher
-}
-
-func (w *writers) note(who sublist.Sink) {
-	if w.last == nil {
-		w.last = make([]writer, 8)
-	}
-	oldest := 0
-	for i := range w.last {
-		if w.last[i].who == who {
-			w.last[i].batch = w.batch
-			return
-		}
-		if w.last[i].batch < w.last[oldest].batch {
-			oldest = i
-		}
-	}
-	w.others = max(w.others, w.last[oldest].batch)
-	w.last[oldest].who, w.last[oldest].batch = who, w.batch
-}
-
-// of is the last batch that may contain a message of a publisher.
-func (w *writers) of(who sublist.Sink) uint64 {
-	for i := range w.last {
-		if w.last[i].who == who {
-			return w.last[i].batch
-		}
-	}
-	return w.others
-}
-
 // currentBatch returns the batch that is currently collecting messages. The caller holds the inbox's lock.
 func (in *inbox) currentBatch() *batch {
 	if in.batch == nil {
 		in.batch = newBatch()
-		in.writers.batch++
+		in.writers.Batch++
 	}
 	return in.batch
 }
@@ -210,13 +170,24 @@ func (in *inbox) put(text []byte) span {
 
 // Deliver implements sublist.Sink for messages that the stream stores.
 func (in *inbox) Deliver(run []wire.Msg, sub *sublist.Sub, b *sublist.Batch) int {
-	p := in.p
-	o, domain := p.env, sub.Subject()[:jsapi.DomainLen(sub.Subject())]
+	domain := sub.Subject()[:jsapi.DomainLen(sub.Subject())]
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	if in.closed || in.fence.Holds(b) {
 		return 0
 	}
+	in.addContained(run, domain)
+	if in.held > in.p.env.BufferedBytes/2 {
+		b.Behind(in, in.held)
+	}
+	in.writers.Note(b.Origin)
+	in.requestFlush(b)
+	return len(run)
+}
+
+// addMessages appends run to the current batch, and removes the prefix domain from its subjects. The caller holds mu.
+func (in *inbox) addMessages(run []wire.Msg, domain string) {
+	p, o := in.p, in.p.env
 	w, fast, limit := in.currentBatch(), fastRun{}, in.commandLimit()
 	for i := range run {
 		m := &run[i]
@@ -247,12 +218,6 @@ func (in *inbox) Deliver(run []wire.Msg, sub *sublist.Sub, b *sublist.Batch) int
 		}
 		w.n++
 	}
-	if in.held > o.BufferedBytes/2 {
-		b.Behind(in, in.held)
-	}
-	in.writers.note(b.Origin)
-	in.requestFlush(b)
-	return len(run)
 }
 
 // Keeps implements broker.Keeper.
@@ -344,7 +309,7 @@ func (in *inbox) wake() {
 func (in *inbox) borrowLoop(who sublist.Sink) bool {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	if in.active || in.closed || in.writers.of(who) > in.p.loop.appliedBatch || in.p.replica.State() == replica.Idle || in.p.declines() {
+	if in.active || in.closed || in.writers.Of(who) > in.p.loop.appliedBatch || in.p.replica.State() == replica.Idle || in.p.declines() {
 		return false
 	}
 	in.active, in.called = true, false

@@ -135,7 +135,7 @@ func (p *Partition) stepDown(reason string, why *jsapi.Error) {
 		l.deadLetterSub.Unsubscribe()
 	}
 	for _, c := range l.consumers() {
-		c.end(reason)
+		p.loop.endConsumer(c, reason)
 	}
 	l.refuseProposals(why)
 	l.endSources()

@@ -2,11 +2,13 @@ package partition
 
 import (
 	"context"
+	"errors"
 	"math/rand/v2"
 	"runtime"
 	"slices"
 	"time"
 
+	"dunlin/internal/base/task"
 	"dunlin/internal/core/consumer"
 	"dunlin/internal/core/stream"
 	"dunlin/internal/engine/broker"
@@ -24,6 +26,10 @@ type loop struct {
 	lastBatch    uint64    // the number of the last batch that was applied or refused
 	planned      int64     // when the scheduler will wake the partition
 	began        time.Time // of the current step
+
+	// These answer the call that is being executed, or whose command is being applied, if that panics.
+	refuse func(*jsapi.Error)
+	then   func(stream.Result)
 }
 
 // run is the loop. It ends when there is nothing left to do.
@@ -94,7 +100,7 @@ func (lp *loop) collect() bool {
 	clear(in.ops)
 	in.ops = in.ops[:0]
 	if w.batch = nil; lp.batchesInLog() < batchesMax {
-		w.batch, w.number, in.batch = in.batch, in.writers.batch, nil
+		w.batch, w.number, in.batch = in.batch, in.writers.Batch, nil
 	}
 	in.active = w.batch != nil || len(w.commits)+len(w.inputs)+len(w.notes)+w.copies.Len()+len(w.interestChanged) > 0 ||
 		w.failed != nil || w.timerFired || w.term != nil || lp.hasReadyOp() || p.leader != nil && (len(p.leader.ready) > 0 || p.ended != nil)
@@ -103,10 +109,17 @@ func (lp *loop) collect() bool {
 
 // step does all waiting work. It returns false if there was none.
 func (lp *loop) step() bool {
-	p := lp.p
 	if !lp.awaitWork() {
 		return false
 	}
+	if errors.Is(lp.work.failed, task.ErrPanic) || !lp.contain(lp.doWork) {
+		lp.abandonStep()
+	}
+	return true
+}
+
+func (lp *loop) doWork() {
+	p := lp.p
 	now := p.now()
 	if p.out.pub == nil { // it was idle
 		p.out.pub = broker.New(p.Tenant.Account, rand.Uint64())
@@ -128,7 +141,6 @@ func (lp *loop) step() bool {
 		p.checkpointer.save(now)
 		lp.schedule()
 	}
-	return true
 }
 
 // prepare opens the files of a stream that was idle, and makes it lead or follow.
@@ -162,7 +174,7 @@ func (lp *loop) prepare(now int64) {
 func (lp *loop) dropEarlier() {
 	in, fence := &lp.p.inbox, lp.p.Tenant.Account.Fence()
 	in.mu.Lock()
-	earlier, last := [...]*batch{lp.work.batch, in.batch}, in.writers.batch
+	earlier, last := [...]*batch{lp.work.batch, in.batch}, in.writers.Batch
 	in.fence, in.batch, lp.work.batch = fence, nil, nil
 	in.mu.Unlock()
 	for _, b := range earlier {
@@ -199,7 +211,7 @@ func (lp *loop) handle(now int64) {
 		}
 	}
 	for lp.hasReadyOp() && !lp.p.declines() {
-		lp.nextOp().run()
+		lp.execute(lp.nextOp())
 	}
 }
 
@@ -244,6 +256,12 @@ func (lp *loop) nextOp() op {
 	return o
 }
 
+func (lp *loop) execute(o op) {
+	lp.refuse = o.refuse
+	o.run()
+	lp.refuse = nil
+}
+
 // decline answers for a stream that accepts nothing new. Pending work still gets its answer.
 func (lp *loop) decline() {
 	p := lp.p
@@ -265,8 +283,8 @@ func (lp *loop) decline() {
 	}
 	lp.returnInputs()
 	for lp.hasReadyOp() {
-		if o := lp.nextOp(); o.anywhere && p.ended == nil {
-			o.run()
+		if o := lp.nextOp(); o.refuse == nil || o.anywhere && p.ended == nil {
+			lp.execute(o)
 		} else {
 			o.refuse(why)
 		}

@@ -63,6 +63,14 @@ func (p *Partition) open(a *meta.Assignment, from *replica.Restoration) (setting
 	if err != nil {
 		return 0, err
 	}
+	if !p.loop.contain(func() { settingsKind = prepareStart(p, a) }) {
+		return 0, task.ErrPanic
+	}
+	return settingsKind, nil
+}
+
+// prepareStart is the part of open that follows the replica's recovery.
+func prepareStart(p *Partition, a *meta.Assignment) (settingsKind journal.Kind) {
 	machine := p.replica.Machine
 	if !bytes.Equal(jsapi.Encode(machine.Config()), jsapi.Encode(a.Config)) { // it is new, or a crash has interrupted an update
 		settingsKind = journal.Control
@@ -80,7 +88,7 @@ func (p *Partition) open(a *meta.Assignment, from *replica.Restoration) (setting
 			p.startup.orphans = len(l.orphanSubjects) > 0
 		}
 	}
-	return settingsKind, nil
+	return settingsKind
 }
 
 // join opens the Raft group of a replicated stream. members is empty as long as they are the initial voters.

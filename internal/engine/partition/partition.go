@@ -104,9 +104,7 @@ func (p *Partition) LoggedRevision() uint64 { return p.settings.loggedRevision.L
 func (p *Partition) Deadline() *clock.Deadline { return &p.deadline }
 
 // Do implements replica.Host.
-func (p *Partition) Do(run func()) {
-	p.enqueue(nil, op{run: run, refuse: func(*jsapi.Error) { run() }})
-}
+func (p *Partition) Do(run func()) { p.enqueue(nil, op{run: run}) }
 
 // Changed implements replica.Host.
 func (p *Partition) Changed(before, now replica.State, err error) {
@@ -197,7 +195,7 @@ func (p *Partition) enqueue(who sublist.Sink, o op) {
 	in := &p.inbox
 	in.mu.Lock()
 	if who != nil {
-		o.after = in.writers.of(who)
+		o.after = in.writers.Of(who)
 	}
 	in.ops = append(in.ops, o)
 	p.inbox.wake()
@@ -205,27 +203,23 @@ func (p *Partition) enqueue(who sublist.Sink, o op) {
 
 // ask makes the loop call run, or refuse if that is not possible, and returns when that is done.
 func (p *Partition) ask(run func(), refuse func(*jsapi.Error)) {
-	done := make(chan struct{})
+	done := make(chan error)
 	p.enqueue(nil, op{
 		run:    func() { run(); close(done) },
-		refuse: func(err *jsapi.Error) { refuse(err); close(done) },
+		refuse: func(err *jsapi.Error) { defer close(done); refuse(err) },
 	})
-	select {
-	case <-done:
-	case <-p.env.Tasks.Context().Done():
-	}
+	_ = p.env.result(done) // at a shutdown, there may be no answer
 }
 
 // inLoop runs a function in the loop, whatever the stream's state, and returns when it is done.
-func (p *Partition) inLoop(run func() error) (err error) {
+func (p *Partition) inLoop(run func() error) error {
 	done := make(chan error, 1)
-	p.Do(func() { done <- run() })
-	select {
-	case err = <-done:
-		return err
-	case <-p.env.Tasks.Context().Done():
-		return ErrStopping
-	}
+	p.Do(func() {
+		result := task.ErrPanic
+		defer func() { done <- result }()
+		result = run()
+	})
+	return p.env.result(done)
 }
 
 // IsIdle reports whether the stream's files are closed, and no client is waiting for an answer.

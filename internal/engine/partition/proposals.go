@@ -138,6 +138,7 @@ func (l *leader) committed(c *commit) {
 		l.batches--
 		l.p.loop.appliedBatch = pr.number
 	}
+	l.p.loop.then = pr.then
 	out, err := l.p.loop.apply(c)
 	switch {
 	case pr.batch != nil:
@@ -154,6 +155,7 @@ func (l *leader) committed(c *commit) {
 	case pr.copied != nil && err == nil:
 		pr.copied(out)
 	}
+	l.p.loop.then = nil
 	if err == nil {
 		l.republish(out)
 	}
@@ -177,12 +179,12 @@ func (l *leader) refuseProposals(why *jsapi.Error) {
 		switch {
 		case pr.batch != nil && l.p.Replicated(): // the next leader may commit it, and only this error says so
 			l.p.loop.releaseBatch(pr.batch, pr.number)
-			l.p.out.refuseAll(pr.batch, jsapi.ErrClusterNotAvail)
+			l.p.loop.refuseBatch(pr.batch, jsapi.ErrClusterNotAvail)
 		case pr.batch != nil:
 			l.p.loop.releaseBatch(pr.batch, pr.number)
-			l.p.out.refuseAll(pr.batch, why)
+			l.p.loop.refuseBatch(pr.batch, why)
 		case pr.then != nil:
-			pr.then(stream.Result{Err: why})
+			l.p.loop.refuseCommand(pr.then, why)
 		}
 	}
 }
@@ -197,7 +199,6 @@ func (l *leader) acknowledge(b *batch, out *stream.Outcome) {
 	if l.replica.Machine.Config().NoAck {
 		return
 	}
-	defer l.p.out.pub.Settle() // they refer to subjects in b
 	if len(b.atomic) > 0 {
 		l.p.batching.acknowledge(b, out)
 	}
@@ -223,6 +224,7 @@ func (l *leader) acknowledge(b *batch, out *stream.Outcome) {
 		l.p.out.acks = m.ComposeBehind(l.p.out.acks, b.reply(w), nil, nil, l.p.out.scratch)
 		l.p.out.pub.Publish(&m, l.p.out.pub.Lookup(m.Subject), true)
 	}
+	l.p.out.pub.Settle() // they refer to subjects in b
 }
 
 // republish publishes stored messages again, as configured.

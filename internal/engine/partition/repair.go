@@ -10,12 +10,14 @@ import (
 	"dunlin/internal/base/disk"
 	"dunlin/internal/base/task"
 	"dunlin/internal/engine/replica"
+	"dunlin/internal/proto/jsapi"
 )
 
 const (
 	// The pause between two attempts at a repair begins at repairRetryMin, and doubles up to repairRetryMax.
 	repairRetryMin = 250 * time.Millisecond
 	repairRetryMax = 10 * time.Second
+	doublingsMax   = 10 // the limit after a panic instead: 256 seconds
 	// firstRemedyTries is how often the more promising remedy is tried alone: a copy for damage, otherwise reopening.
 	firstRemedyTries = 6
 	// relapseWithin is how long the pauses continue to grow if a repaired replica goes offline again.
@@ -23,8 +25,8 @@ const (
 	suspendWait   = time.Second // for the writes of the log, in one attempt
 )
 
-// repairer brings a replica that is offline back into service. After a failed operation on a file, it reopens the
-// replica from its last checkpoint and the log. For damage, it requests a copy from the other replicas.
+// repairer brings a replica that is offline back into service. After a failed operation on a file or a panic, it
+// reopens the replica from its last checkpoint and the log. For damage, it requests a copy from the other replicas.
 type repairer struct {
 	p          *Partition
 	cause      error // why the replica is offline, or was the last time
@@ -73,7 +75,7 @@ func (rp *repairer) begin(cause error) {
 	if rp.needsCopy() {
 		p.env.Log.Info(fmt.Sprintf("Stream %q of account %q is damaged here; asking the other servers for a copy", p.Name, p.Tenant.Account.Name))
 	}
-	rp.running = (rp.needsCopy() || replica.IsFault(cause)) && p.env.Tasks.Go("repair", rp.run)
+	rp.running = (rp.needsCopy() || rp.mayReopen()) && p.env.Tasks.Go("repair", rp.run)
 }
 
 // stopLeading does not wait for the log, whose news an offline partition ignores.
@@ -83,15 +85,21 @@ func (rp *repairer) stopLeading() {
 	}
 }
 
+// mayReopen reports whether the cause may be gone after reopening. A stream in memory would lose its messages.
+func (rp *repairer) mayReopen() bool {
+	hasFiles := rp.p.Replicated() || rp.p.Assignment().Config.Storage == jsapi.FileStorage // there may be no replica yet
+	return replica.IsFault(rp.cause) || errors.Is(rp.cause, task.ErrPanic) && hasFiles
+}
+
 func (rp *repairer) needsCopy() bool {
 	return rp.p.Replicated() && (replica.IsDamage(rp.cause) || errors.Is(rp.cause, errDiffers))
 }
 
 func (rp *repairer) run(ctx context.Context) {
 	for paused := false; ; paused = true {
-		var pause time.Duration
+		pause := repairRetryMin << doublingsMax // if the attempt panics
 		err := rp.p.inLoop(func() error { pause = rp.attempt(ctx, paused); return nil })
-		if err != nil || pause == 0 || !task.Sleep(ctx, pause) {
+		if errors.Is(err, ErrStopping) || pause == 0 || !task.Sleep(ctx, pause) {
 			return
 		}
 	}
@@ -102,30 +110,32 @@ func (rp *repairer) run(ctx context.Context) {
 func (rp *repairer) attempt(ctx context.Context, paused bool) (pause time.Duration) {
 	p, r := rp.p, rp.p.replica
 	tryBoth := rp.attempts >= firstRemedyTries
-	if paused && r.State() == replica.Offline && !r.Copying() && replica.IsFault(rp.cause) && (tryBoth || !rp.needsCopy()) {
+	if paused && r.State() == replica.Offline && !r.Copying() && rp.mayReopen() && (tryBoth || !rp.needsCopy()) {
 		ctx, cancel := context.WithTimeout(ctx, suspendWait)
 		defer cancel()
 		if replica.SuspendLog(ctx, r.Log) == nil && rp.reopen() == nil {
 			p.env.Log.Info(fmt.Sprintf("Stream %q of account %q is online again", p.Name, p.Tenant.Account.Name))
 		}
 	}
-	if rp.running = r.State() == replica.Offline && (rp.needsCopy() || replica.IsFault(rp.cause)); !rp.running {
+	if rp.running = r.State() == replica.Offline && (rp.needsCopy() || rp.mayReopen()); !rp.running {
 		return 0
 	}
 	if rp.needsCopy() || paused && tryBoth && p.Replicated() && !disk.IsFull(rp.cause) {
 		p.env.copier.RequestRepair(p.Assignment())
 	}
-	pause = min(repairRetryMin<<rp.attempts, repairRetryMax)
-	rp.attempts = min(rp.attempts+1, firstRemedyTries)
-	return pause
+	pause = repairRetryMin << rp.attempts
+	rp.attempts = min(rp.attempts+1, doublingsMax)
+	if errors.Is(rp.cause, task.ErrPanic) { // each attempt may replay the log up to the same command
+		return pause
+	}
+	return min(pause, repairRetryMax)
 }
 
 // reopen makes the replica continue from what is on the disk, as after a restart. Its log has been suspended.
 func (rp *repairer) reopen() error {
 	p := rp.p
-	p.inbox.mu.Lock()
-	p.loop.work.commits, p.inbox.commits, p.inbox.term = nil, nil, nil // the log sends them again, or a copy contains them
-	p.inbox.mu.Unlock()
+	// The log sends these commands again, or a copy contains them.
+	task.Locked(&p.inbox.mu, func() { p.loop.work.commits, p.inbox.commits, p.inbox.term = nil, nil, nil })
 	if p.Replicated() {
 		rp.stopLeading()
 	}

@@ -148,12 +148,7 @@ func (s *settings) configure(config *jsapi.StreamConfig, kind journal.Kind) erro
 			done <- err
 		}
 	}, func(err *jsapi.Error) { done <- err })
-	select {
-	case err := <-done:
-		return err
-	case <-p.env.Tasks.Context().Done():
-		return ErrStopping
-	}
+	return p.env.result(done)
 }
 
 // Reconfigure changes the configuration of a partition outside a cluster, and returns when the change is in force.

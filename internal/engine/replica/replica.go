@@ -113,10 +113,13 @@ func Open(o Options, host Host) (*Replica, error) {
 
 func (r *Replica) begin() error {
 	r.Consumers = Consumers{replica: r, ByName: map[string]*Consumer{}}
-	unfinished, err := resumeCopy(r)
-	if err == nil {
-		err = r.open(unfinished)
-	}
+	var unfinished *Copy
+	err := contain(r, func() (err error) {
+		if unfinished, err = resumeCopy(r); err != nil {
+			return err
+		}
+		return r.open(unfinished)
+	})
 	if unfinished != nil {
 		unfinished.attach(r, err)
 	}
@@ -315,7 +318,11 @@ func (r *Replica) Apply(at journal.Position, body []byte) (*stream.Outcome, erro
 		r.unsaved++
 		return new(stream.Outcome), nil
 	}
-	out, err := r.Machine.Apply(body)
+	var out *stream.Outcome
+	err := contain(r, func() (err error) {
+		out, err = r.Machine.Apply(body)
+		return err
+	})
 	r.applied = at
 	r.unsaved += int64(len(body))
 	if err != nil {
