@@ -146,6 +146,7 @@ func New(opts *Options, more ...Option) (*Server, error) {
 			o(s)
 		}
 	}
+	s.group.LogPanics(s.log)
 	if err := s.identify(opts); err != nil {
 		return nil, err
 	}
@@ -182,7 +183,7 @@ func (s *Server) initParts(opts *Options) {
 	s.status = status.New(status.Server{
 		ID: s.id, Start: s.start, Options: s.opts.Load, ClientConfig: s.cfg.Load, Health: s.health, Report: s.report,
 		Clients: s.clients.all, Client: s.clients.get, ClientIDs: s.clients.ids, Accounts: s.tenants.all, Account: s.tenants.get,
-		Streams: s.streams.engine.Load, StreamsOff: s.streams.whyOff,
+		Streams: s.streams.engine.Load, StreamsOff: s.streams.whyOff, Panics: s.group.Panics,
 		Cluster: s.cluster, Gateways: s.gateways, Leaves: s.leaves, Operator: s.operator, Callouts: s.asker, OCSP: s.ocsp,
 	}, opts.MaxClosedClients)
 	s.idle.env, s.idle.clients = &s.env, &s.clients

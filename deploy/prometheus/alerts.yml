@@ -16,6 +16,12 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has lost its connection to another server of the cluster"
           remedy: See whether that server runs, and check the network between them.
+      - alert: DunlinInternalError
+        expr: increase(dunlin_panics_total[1h]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "A bug in {{ $labels.instance }} has cost a {{ $labels.scope }}"
+          remedy: Search the server's log for "Internal error", and report the line that has the stack.
       - alert: DunlinSlowConsumers
         expr: sum by (instance, kind) (increase(dunlin_slow_consumers_total[5m])) > 0
         labels: { severity: warning }

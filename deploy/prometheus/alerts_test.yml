@@ -17,6 +17,9 @@ tests:
       - { series: 'dunlin_remotes{job="dunlin", instance="a"}', values: 2+0x90 }
       - { series: 'dunlin_remotes{job="dunlin", instance="b"}', values: 2+0x60 1+0x29 }
 
+      - { series: 'dunlin_panics_total{job="dunlin", instance="a", scope="stream"}', values: 1+0x90 }
+      - { series: 'dunlin_panics_total{job="dunlin", instance="b", scope="stream"}', values: 0+0x60 1+0x29 }
+
       - { series: 'dunlin_slow_consumers_total{job="dunlin", instance="a", kind="client"}', values: 5+0x90 }
       - { series: 'dunlin_slow_consumers_total{job="dunlin", instance="b", kind="client"}', values: 0+0x60 1+0x29 }
 
@@ -63,6 +66,7 @@ tests:
         expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
         exp_samples:
           - { value: 1, labels: '{alertname="DunlinCertificateExpires", instance="b"}' }
+          - { value: 1, labels: '{alertname="DunlinInternalError", instance="b"}' }
           - { value: 1, labels: '{alertname="DunlinSlowConsumers", instance="b"}' }
           - { value: 1, labels: '{alertname="DunlinStreamsRefuseMessages", instance="b"}' }
           - { value: 1, labels: '{alertname="DunlinStreamsStopped", instance="b"}' }
@@ -71,6 +75,7 @@ tests:
         exp_samples:
           - { value: 1, labels: '{alertname="DunlinServerDown", instance="c"}' }
           - { value: 1, labels: '{alertname="DunlinServerLostOthers", instance="b"}' }
+          - { value: 1, labels: '{alertname="DunlinInternalError", instance="b"}' }
           - { value: 1, labels: '{alertname="DunlinConnectionsNearLimit", instance="b"}' }
           - { value: 1, labels: '{alertname="DunlinFilesNearLimit", instance="b"}' }
           - { value: 1, labels: '{alertname="DunlinCertificateExpires", instance="b"}' }

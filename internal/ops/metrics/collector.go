@@ -99,7 +99,7 @@ type collector struct {
 	streams []figure[sysapi.Jsz]
 	each    *eachStream
 
-	info, slow, stale, closed, certificate         *prometheus.Desc
+	info, slow, stale, closed, certificate, panics *prometheus.Desc
 	accounts, accConns, accLeafs, accSubs, accSlow *prometheus.Desc
 	accMsgs, accBytes, accPauses, accRefused       *prometheus.Desc
 	mqttClients, mqttAway, mqttMsgs                *prometheus.Desc
@@ -122,6 +122,7 @@ func newCollector(source Source, accountsMax int) *collector {
 		slow:        desc("slow_consumers_total", "Connections closed because the other side read too slowly.", "kind"),
 		stale:       desc("stale_connections_total", "Connections closed because the other side did not answer pings.", "kind"),
 		closed:      desc("closed_connections_total", "Client connections closed, by reason.", "reason"),
+		panics:      desc("panics_total", "Bugs in the server that cost one connection, request or replica of a stream; the log has the details.", "scope"),
 		certificate: desc("tls_certificate_not_after_seconds", "When the certificate for clients expires, in seconds since 1970."),
 		accounts:    desc("accounts", "Accounts on this server."),
 		accConns:    desc("account_connections", "Open client connections.", "account"),
@@ -183,6 +184,9 @@ func (c *collector) Collect(out chan<- prometheus.Metric) {
 			send(c.mqttMsgs, prometheus.CounterValue, float64(v.MQTT.InMsgs[qos]), "in", strconv.Itoa(qos))
 			send(c.mqttMsgs, prometheus.CounterValue, float64(v.MQTT.OutMsgs[qos]), "out", strconv.Itoa(qos))
 		}
+	}
+	for scope, n := range v.Panics {
+		send(c.panics, prometheus.CounterValue, float64(n), scope)
 	}
 	for reason, n := range c.source.ClosedByReason() {
 		send(c.closed, prometheus.CounterValue, float64(n), label(reason))

@@ -16,6 +16,7 @@ func everything() *fake {
 	f.varz.TLSCertNotAfter = time.Unix(1, 0)
 	f.varz.LeafNode.Remotes = []sysapi.RemoteLeafVarz{{LocalAccount: "A", Error: "refused", Since: time.Unix(1, 0), RTT: 1}}
 	f.varz.MQTT.Port, f.varz.MQTT.InMsgs, f.varz.MQTT.OutMsgs = 1883, make([]uint64, 3), make([]uint64, 3)
+	f.varz.Panics = map[string]int64{"stream": 1}
 	f.jsz.NumAccounts = 1
 	f.jsz.AccountDetails = []*sysapi.JszAccount{{Streams: []*sysapi.JszStream{{
 		Cluster: &jsapi.ClusterInfo{}, Consumers: []*jsapi.ConsumerInfo{{Config: &jsapi.ConsumerConfig{Durable: "c"}}},

@@ -51,6 +51,7 @@ type Server struct {
 	Streams      func() *jetstream.Engine // returns nil without JetStream
 	Health       func() error
 	StreamsOff   func() error
+	Panics       func() map[string]int64
 	Report       func(*config.Options, *sysapi.Varz) // lets each subsystem add its part to /varz
 
 	// Each of these parts is nil unless it is configured.
@@ -200,6 +201,7 @@ func (s *Source) ReportClients(o *config.Options, v *sysapi.Varz) {
 	}
 	v.Connections, v.TotalConnections = len(list), t.Connections.Load()
 	v.StalledClients, v.RefusedLogins = t.Stalled.Load(), t.AuthFailures.Load()
+	v.Panics = s.srv.Panics()
 	v.AuthCallouts, v.AuthCalloutWait = s.srv.Callouts.Totals()
 	v.NearlyFull = rebalancer.NearlyFull(len(list), max(o.MaxConn, 0))
 }

@@ -7,90 +7,91 @@ import "time"
 // nanoseconds, timeouts named *_timeout are seconds, mem is bytes of resident
 // memory, cpu is percent of one core.
 type Varz struct {
-	ID                 string        `json:"server_id"`
-	Name               string        `json:"server_name"`
-	Version            string        `json:"version"` // the nats-server version whose behaviour is offered
-	Dunlin             string        `json:"dunlin,omitempty"`
-	Proto              int           `json:"proto"`
-	GitCommit          string        `json:"git_commit,omitempty"`
-	GoVersion          string        `json:"go"`
-	Host               string        `json:"host"`
-	Port               int           `json:"port"`
-	AuthRequired       bool          `json:"auth_required,omitempty"`
-	TLSRequired        bool          `json:"tls_required,omitempty"`
-	TLSVerify          bool          `json:"tls_verify,omitempty"`
-	TLSOCSPPeerVerify  bool          `json:"tls_ocsp_peer_verify,omitempty"`
-	IP                 string        `json:"ip,omitempty"`
-	ClientConnectURLs  []string      `json:"connect_urls,omitempty"`
-	WSConnectURLs      []string      `json:"ws_connect_urls,omitempty"`
-	MaxConnections     int           `json:"max_connections"`
-	MaxSubs            int           `json:"max_subscriptions,omitempty"`
-	PingIntervalNanos  int64         `json:"ping_interval"`
-	MaxPingsOut        int           `json:"ping_max"`
-	HTTPHost           string        `json:"http_host"`
-	HTTPPort           int           `json:"http_port"`
-	HTTPBasePath       string        `json:"http_base_path"`
-	HTTPSPort          int           `json:"https_port"`
-	AuthTimeoutSeconds float64       `json:"auth_timeout"`
-	MaxControlLine     int32         `json:"max_control_line"`
-	MaxPayload         int           `json:"max_payload"`
-	MaxPending         int64         `json:"max_pending"`
-	Cluster            ClusterVarz   `json:"cluster"`
-	Gateway            GatewayVarz   `json:"gateway"`
-	LeafNode           LeafNodeVarz  `json:"leaf"`
-	MQTT               MQTTVarz      `json:"mqtt"`
-	Websocket          WebsocketVarz `json:"websocket"`
-	JetStream          JetStreamVarz `json:"jetstream"`
-	TLSTimeoutSeconds  float64       `json:"tls_timeout"`
-	WriteDeadlineNanos int64         `json:"write_deadline"`
-	WriteTimeout       string        `json:"write_timeout,omitempty"`
-	Start              time.Time     `json:"start"`
-	Now                time.Time     `json:"now"`
-	Uptime             Age           `json:"uptime"`
-	Mem                int64         `json:"mem"`
-	Cores              int           `json:"cores"`
-	MaxProcs           int           `json:"gomaxprocs"`
-	MemLimit           int64         `json:"gomemlimit,omitempty"`
-	CPU                float64       `json:"cpu"`
-	Connections        int           `json:"connections"`
-	TotalConnections   uint64        `json:"total_connections"`
-	Routes             int           `json:"routes"`
-	Remotes            int           `json:"remotes"`
-	Leafs              int           `json:"leafnodes"`
-	InMsgs             int64         `json:"in_msgs"`
-	InBytes            int64         `json:"in_bytes"`
-	InClientMsgs       int64         `json:"in_client_msgs"`
-	InClientBytes      int64         `json:"in_client_bytes"`
-	OutMsgs            int64         `json:"out_msgs"`
-	OutBytes           int64         `json:"out_bytes"`
-	OutClientMsgs      int64         `json:"out_client_msgs"`
-	OutClientBytes     int64         `json:"out_client_bytes"`
-	SlowConsumers      int64         `json:"slow_consumers"`
-	StaleConnections   int64         `json:"stale_connections"`
-	StalledClients     int64         `json:"stalled_clients"`
-	MovedClients       int64         `json:"moved_clients,omitempty"` // to servers that had fewer
-	EvensOut           bool          `json:"-"`                       // it takes part in that
-	NearlyFull         bool          `json:"-"`                       // but takes no clients
-	RefusedLogins      int64         `json:"-"`
-	AuthCallouts       int64         `json:"-"`
-	AuthCalloutWait    time.Duration `json:"-"` // of all together
-	Subscriptions      uint32        `json:"subscriptions"`
-	HTTPReqStats       ReqStats      `json:"http_req_stats"`
-	ConfigLoadTime     time.Time     `json:"config_load_time"`
-	ConfigDigest       string        `json:"config_digest"`
-	Tags               []string      `json:"tags,omitempty"`
-	Metadata           TextMap       `json:"metadata,omitempty"`
-	FeatureFlags       Flags         `json:"feature_flags,omitempty"`
-	SystemAccount      string        `json:"system_account,omitempty"`
-	OperatorJWTs       []string      `json:"trusted_operators_jwt,omitempty"`
-	Operators          []any         `json:"trusted_operators_claim,omitempty"` // what these say
-	PinnedAccountFails uint64        `json:"pinned_account_fails,omitempty"`
-	OCSPCache          *OCSPCache    `json:"ocsp_peer_cache,omitempty"`
-	SlowConsumerStats  KindStats     `json:"slow_consumer_stats"`
-	StaleStats         KindStats     `json:"stale_connection_stats"`
-	DiskIOWait         DiskIO        `json:"disk_io_wait_stats"`
-	TLSCertNotAfter    time.Time     `json:"tls_cert_not_after,omitzero"`
-	Proxies            *Proxies      `json:"proxies,omitempty"`
+	ID                 string           `json:"server_id"`
+	Name               string           `json:"server_name"`
+	Version            string           `json:"version"` // the nats-server version whose behaviour is offered
+	Dunlin             string           `json:"dunlin,omitempty"`
+	Proto              int              `json:"proto"`
+	GitCommit          string           `json:"git_commit,omitempty"`
+	GoVersion          string           `json:"go"`
+	Host               string           `json:"host"`
+	Port               int              `json:"port"`
+	AuthRequired       bool             `json:"auth_required,omitempty"`
+	TLSRequired        bool             `json:"tls_required,omitempty"`
+	TLSVerify          bool             `json:"tls_verify,omitempty"`
+	TLSOCSPPeerVerify  bool             `json:"tls_ocsp_peer_verify,omitempty"`
+	IP                 string           `json:"ip,omitempty"`
+	ClientConnectURLs  []string         `json:"connect_urls,omitempty"`
+	WSConnectURLs      []string         `json:"ws_connect_urls,omitempty"`
+	MaxConnections     int              `json:"max_connections"`
+	MaxSubs            int              `json:"max_subscriptions,omitempty"`
+	PingIntervalNanos  int64            `json:"ping_interval"`
+	MaxPingsOut        int              `json:"ping_max"`
+	HTTPHost           string           `json:"http_host"`
+	HTTPPort           int              `json:"http_port"`
+	HTTPBasePath       string           `json:"http_base_path"`
+	HTTPSPort          int              `json:"https_port"`
+	AuthTimeoutSeconds float64          `json:"auth_timeout"`
+	MaxControlLine     int32            `json:"max_control_line"`
+	MaxPayload         int              `json:"max_payload"`
+	MaxPending         int64            `json:"max_pending"`
+	Cluster            ClusterVarz      `json:"cluster"`
+	Gateway            GatewayVarz      `json:"gateway"`
+	LeafNode           LeafNodeVarz     `json:"leaf"`
+	MQTT               MQTTVarz         `json:"mqtt"`
+	Websocket          WebsocketVarz    `json:"websocket"`
+	JetStream          JetStreamVarz    `json:"jetstream"`
+	TLSTimeoutSeconds  float64          `json:"tls_timeout"`
+	WriteDeadlineNanos int64            `json:"write_deadline"`
+	WriteTimeout       string           `json:"write_timeout,omitempty"`
+	Start              time.Time        `json:"start"`
+	Now                time.Time        `json:"now"`
+	Uptime             Age              `json:"uptime"`
+	Mem                int64            `json:"mem"`
+	Cores              int              `json:"cores"`
+	MaxProcs           int              `json:"gomaxprocs"`
+	MemLimit           int64            `json:"gomemlimit,omitempty"`
+	CPU                float64          `json:"cpu"`
+	Connections        int              `json:"connections"`
+	TotalConnections   uint64           `json:"total_connections"`
+	Routes             int              `json:"routes"`
+	Remotes            int              `json:"remotes"`
+	Leafs              int              `json:"leafnodes"`
+	InMsgs             int64            `json:"in_msgs"`
+	InBytes            int64            `json:"in_bytes"`
+	InClientMsgs       int64            `json:"in_client_msgs"`
+	InClientBytes      int64            `json:"in_client_bytes"`
+	OutMsgs            int64            `json:"out_msgs"`
+	OutBytes           int64            `json:"out_bytes"`
+	OutClientMsgs      int64            `json:"out_client_msgs"`
+	OutClientBytes     int64            `json:"out_client_bytes"`
+	SlowConsumers      int64            `json:"slow_consumers"`
+	StaleConnections   int64            `json:"stale_connections"`
+	StalledClients     int64            `json:"stalled_clients"`
+	MovedClients       int64            `json:"moved_clients,omitempty"` // to servers that had fewer
+	EvensOut           bool             `json:"-"`                       // it takes part in that
+	NearlyFull         bool             `json:"-"`                       // but takes no clients
+	RefusedLogins      int64            `json:"-"`
+	AuthCallouts       int64            `json:"-"`
+	AuthCalloutWait    time.Duration    `json:"-"` // of all together
+	Panics             map[string]int64 `json:"-"` // contained ones, by what they have cost
+	Subscriptions      uint32           `json:"subscriptions"`
+	HTTPReqStats       ReqStats         `json:"http_req_stats"`
+	ConfigLoadTime     time.Time        `json:"config_load_time"`
+	ConfigDigest       string           `json:"config_digest"`
+	Tags               []string         `json:"tags,omitempty"`
+	Metadata           TextMap          `json:"metadata,omitempty"`
+	FeatureFlags       Flags            `json:"feature_flags,omitempty"`
+	SystemAccount      string           `json:"system_account,omitempty"`
+	OperatorJWTs       []string         `json:"trusted_operators_jwt,omitempty"`
+	Operators          []any            `json:"trusted_operators_claim,omitempty"` // what these say
+	PinnedAccountFails uint64           `json:"pinned_account_fails,omitempty"`
+	OCSPCache          *OCSPCache       `json:"ocsp_peer_cache,omitempty"`
+	SlowConsumerStats  KindStats        `json:"slow_consumer_stats"`
+	StaleStats         KindStats        `json:"stale_connection_stats"`
+	DiskIOWait         DiskIO           `json:"disk_io_wait_stats"`
+	TLSCertNotAfter    time.Time        `json:"tls_cert_not_after,omitzero"`
+	Proxies            *Proxies         `json:"proxies,omitempty"`
 }
 
 // WebsocketVarz says how clients over WebSocket connect; the zero value is a server without a listener for them.
