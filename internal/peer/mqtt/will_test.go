@@ -11,6 +11,18 @@ import (
 
 const willFlag = 4
 
+// TestWillAfterReload: the will of a client that has been silent since a reload has the new permissions.
+func TestWillAfterReload(t *testing.T) {
+	t.Parallel()
+	s := startLimited(t, nil, nil)
+	m, _ := annLogin.connect5(t, s.Server, "lamp", willFlag, 0, "state", "gone")
+	m.Send(0x30, "state", 0, []byte("here"))
+	m.Sync()
+	s.limit(denying("state"))
+	m.Close()
+	s.Log.Wait(t, `Publish Violation - Subject "state"`)
+}
+
 // TestDelayedWillHasCurrentRights: they are those of the time when it is due, for the subject after the mappings.
 func TestDelayedWillHasCurrentRights(t *testing.T) {
 	for name, c := range map[string]struct {
