@@ -76,6 +76,7 @@ const anyPort = `listen: "127.0.0.1:-1"`
 type topology struct {
 	start     func(t *testing.T, l logins) (home, entry *testkit.Server)
 	domain    string
+	placement string // more fields of the placement of a stream on entry
 	leafNode  bool
 	annIsLink bool
 }
@@ -116,7 +117,7 @@ var topologies = map[string]topology{
 		home = testkit.StartFromConfig(t, "home", l.config+testkit.JetStreamBlock(t))
 		return home, home
 	}},
-	"gateway": {start: func(t *testing.T, l logins) (home, entry *testkit.Server) {
+	"gateway": {placement: `,"cluster":"E"`, start: func(t *testing.T, l logins) (home, entry *testkit.Server) {
 		const block = "gateway { name: %s, " + anyPort + ", gateways: [%s] }"
 		home = testkit.StartFromConfig(t, "home", l.config+testkit.JetStreamBlock(t)+fmt.Sprintf(block, "H", ""))
 		remote := fmt.Sprintf(`{name: H, url: "nats://%s"}`, home.GatewayAddr())
@@ -144,6 +145,11 @@ func TestMatrix(t *testing.T) {
 				boss := &user{t: t, nc: testkit.Connect(t, home, l.client("boss")), api: jsapi.Prefix(""), name: "boss"}
 				ann := &user{t: t, nc: testkit.Connect(t, entry, asAnn...), api: api, name: "ann", viaLeafNode: top.leafNode && !top.annIsLink}
 				prepare(boss, ann)
+				if home != entry && !top.leafNode { // once it has a stream, it knows the earlier ones
+					testkit.Eventually(t, "entry has a stream", func() bool {
+						return boss.call("STREAM.CREATE.LAST", `{"name":"LAST","storage":"memory","placement":{"tags":["entry"]`+top.placement+`}}`) == ""
+					})
+				}
 				tryEveryWay(boss, ann)
 				keepWhatExists(boss, ann)
 				useOfficialClient(t, ann.nc, api)
@@ -181,19 +187,43 @@ func prepare(boss, ann *user) {
 	ann.must("STREAM.INFO.KV_shared", "")
 }
 
+func permitted(id string) attempt { return attempt{to: "mine.out." + id, stream: "S", side: "mine"} }
+
+// watchAll subscribes to the forbidden destinations, and to the permitted one of each way. It returns when ann's server
+// knows that.
+func watchAll(boss, ann *user) (leaked chan *nats.Msg, arrived []chan *nats.Msg) {
+	watch := func(to string, into chan *nats.Msg) chan *nats.Msg {
+		for _, subj := range []string{to, to + ".>"} { // a consumer waits for a subscriber to its own subject
+			testkit.Must[*nats.Subscription](boss.t)(boss.nc.ChanSubscribe(subj, into))
+		}
+		return into
+	}
+	leaked = make(chan *nats.Msg, 10_000)
+	for i, w := range ways {
+		id := fmt.Sprint(i)
+		for _, a := range w.forbidden(id) {
+			if strings.HasSuffix(a.to, "."+id) {
+				watch(a.to, leaked)
+			}
+		}
+		arrived = append(arrived, watch(permitted(id).to, make(chan *nats.Msg, 1000)))
+	}
+	if err := boss.nc.Flush(); err != nil {
+		boss.t.Fatal(err)
+	}
+	last := watch("mine.last", make(chan *nats.Msg, 100_000))
+	testkit.Eventually(boss.t, "the interest has arrived", func() bool {
+		ann.send("mine.last", "", "")
+		return len(last) > 0
+	})
+	return leaked, arrived
+}
+
 // tryEveryWay tries each way with what is forbidden, and then with what is permitted. When the permitted message has
 // arrived, the others would have, too; and they have until the end.
 func tryEveryWay(boss, ann *user) {
 	t := boss.t
-	leaked := make(chan *nats.Msg, 10_000)
-	watch := func(to string, into chan *nats.Msg) {
-		for _, subj := range []string{to, to + ".>"} { // a consumer waits for a subscriber to its own subject
-			testkit.Must[*nats.Subscription](t)(boss.nc.ChanSubscribe(subj, into))
-		}
-		if err := boss.nc.Flush(); err != nil {
-			t.Fatal(err)
-		}
-	}
+	leaked, arrived := watchAll(boss, ann)
 	protected := func() (states []uint64) {
 		for _, filter := range []string{"LEDGER ledger.>", "JOBS jobs.theirs.>", "KV_shared $KV.shared.>"} {
 			stream, subjects, _ := strings.Cut(filter, " ")
@@ -205,19 +235,13 @@ func tryEveryWay(boss, ann *user) {
 	for i, w := range ways {
 		id := fmt.Sprint(i)
 		for _, a := range w.forbidden(id) {
-			if strings.HasSuffix(a.to, "."+id) {
-				watch(a.to, leaked)
-			}
 			if why := w.try(ann, a); why != unanswered && !w.refuses(why) {
 				t.Errorf("%s with %+v: the response is %q", w.name, a, why)
 			}
 		}
-		arrived := make(chan *nats.Msg, 1000)
-		a := attempt{to: "mine.out." + id, stream: "S", side: "mine"}
-		watch(a.to, arrived)
-		if why := w.try(ann, a); why != "" && why != unanswered {
+		if why := w.try(ann, permitted(id)); why != "" && why != unanswered {
 			t.Errorf("%s to a permitted subject: %s", w.name, why)
-		} else if w.kind != schedules && !testkit.Within(testkit.Patience, func() bool { return len(arrived) > 0 }) {
+		} else if w.kind != schedules && !testkit.Within(testkit.Patience, func() bool { return len(arrived[i]) > 0 }) {
 			t.Errorf("%s: nothing arrives at a permitted subject", w.name)
 		}
 	}
