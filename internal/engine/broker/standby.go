@@ -23,7 +23,7 @@ func (p *Publisher) hold(m *wire.Msg, hit *sublist.Hit) bool {
 	if standby == nil || !p.MayControl || p.to != nil || p.trace != nil || !bytes.HasPrefix(m.Subject, streamsPrefix) {
 		return false
 	}
-	p.stamp(m, standby)
+	stamp(p, m, standby)
 	watched := !hit.Empty()
 	if watched && !p.onlyWatched(hit) {
 		return false
@@ -36,7 +36,7 @@ func (p *Publisher) hold(m *wire.Msg, hit *sublist.Hit) bool {
 var streamsPrefix = []byte("$JS.")
 
 // stamp lets the standby change the header of a message of which no other server of the cluster has a copy yet.
-func (p *Publisher) stamp(m *wire.Msg, standby account.Standby) {
+func stamp(p *Publisher, m *wire.Msg, standby account.Standby) {
 	if !jsapi.MayManage(m.Subject) {
 		return
 	}

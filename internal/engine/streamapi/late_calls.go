@@ -96,7 +96,7 @@ func (s *Service) dispatchStamped(to *jsapi.Address, m *wire.Msg, b *sublist.Bat
 	case term == now && leads:
 		return s.acceptChange(to, m, b)
 	case term == now && s.elected(to):
-		return s.accept(to, m, b, func(r *request) { r.awaitOwnTerm(term) })
+		return s.accept(to, m, b, func(r *request) { awaitOwnTerm(r, term) })
 	case term < now && leads, term == s.api.ledTerm(g), !server && s.leaderless(to, m.Subject) != nil:
 		return s.accept(to, m, b, (*request).refuseLate)
 	}
@@ -104,7 +104,7 @@ func (s *Service) dispatchStamped(to *jsapi.Address, m *wire.Msg, b *sublist.Bat
 }
 
 // awaitOwnTerm executes a call once this server, which has been elected for a term, leads.
-func (r *request) awaitOwnTerm(term uint64) {
+func awaitOwnTerm(r *request, term uint64) {
 	r.await(func(*task.Waiter) func() {
 		switch {
 		case r.svc.group().Log().Term() != term:

@@ -33,7 +33,7 @@ type Config struct {
 	Cluster http.Handler
 	// NoDashboard leaves out everything below /ui/.
 	NoDashboard bool
-	Logger  *slog.Logger
+	Logger      *slog.Logger
 }
 
 // Handler serves all monitoring endpoints, for any number of clients at the same time. Use New to create one.
