@@ -22,6 +22,9 @@ import (
 // So the first server that has a call for the meta leader stamps it with the term, and so does a server that sends a call
 // to a stream's leader again. Only the leader of that term executes it. Other calls are late if they precede the fence
 // that a new leader has set on its links.
+//
+// Calls to the meta leader that may be repeated get the stamp, too. It tells a former leader which of them may have reached
+// its successor too early.
 
 // hdrTerm is the stamp. 0 means that there is no leader: the call's first server holds it, and sends it again.
 const hdrTerm = "Dunlin-Term"
@@ -80,10 +83,16 @@ func (a *API) ledTerm(g *metagroup.Group) uint64 {
 	return 0
 }
 
-// getsStamp reports whether a call is for this cluster's meta leader, and must not be executed late.
+// getsStamp reports whether a call asks this cluster's meta leader for a change or a list.
 func (s *Service) getsStamp(to *jsapi.Address) bool {
-	return harmsIfLate(to.Call) && !isStreamCall(to) && (to.Domain == "" || to.Domain == s.Env.Domain) &&
+	return (proposingCalls[to.Call] || idempotent[to.Call]) && !isStreamCall(to) && (to.Domain == "" || to.Domain == s.Env.Domain) &&
 		systemCalls[to.Call] == s.Account.IsSystem && s.answersAll()
+}
+
+// missedSuccessor reports whether a call was sent while this server was the meta leader, and has arrived just after.
+func (s *Service) missedSuccessor(to *jsapi.Address, m *wire.Msg) bool {
+	term, stamped := stampOf(m)
+	return stamped && s.ledLast(to) && s.getsStamp(to) && term == s.api.ledTerm(s.group())
 }
 
 // dispatchStamped handles a call for the meta leader of a term.

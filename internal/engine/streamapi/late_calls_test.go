@@ -222,3 +222,28 @@ func TestDeleteThroughARemovedServer(t *testing.T) {
 	leadMeta(t, admin, "n2")
 	deleteThrough(t, servers[1])
 }
+
+// TestCallThatMissesBothMetaLeaders: it reaches n2 before that is elected, and n0 when that knows its successor.
+func TestCallThatMissesBothMetaLeaders(t *testing.T) {
+	for call, want := range map[string]string{"STREAM.CREATE.S": `"did_create":true`, "STREAM.NAMES": `"total":0`, "INFO": `"streams":0`} {
+		t.Run(call, func(t *testing.T) {
+			slow := topo.NewRelay(t)
+			servers := withSlowRoute(t, slow)
+			admin, caller := testkit.ConnectAs(t, servers[0], "admin"), testkit.ConnectAs(t, servers[1], "plain")
+			leadMeta(t, admin, "n0")
+			far := testkit.JetStream(t, servers[1])
+			testkit.Eventually(t, "n1 knows the leader", func() bool { _, err := far.AccountInfo(t.Context()); return err == nil })
+			answers, atSuccessor := testkit.Receive(t, caller, "answer"), testkit.Receive(t, testkit.ConnectAs(t, servers[2], "plain"), "$JS.API."+call)
+			slow.Hold()
+			if err := caller.PublishRequest("$JS.API."+call, "answer", []byte(`{"name":"S","placement":{"tags":["n2"]}}`)); err != nil {
+				t.Fatal(err)
+			}
+			atSuccessor(testkit.Patience)
+			leadMeta(t, admin, "n2")
+			slow.Release()
+			if got := answers(testkit.Patience); !strings.Contains(got, want) {
+				t.Errorf("the answer is %q", got)
+			}
+		})
+	}
+}

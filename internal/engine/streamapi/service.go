@@ -131,7 +131,7 @@ func (s *Service) dispatch(to *jsapi.Address, m *wire.Msg, b *sublist.Batch) boo
 	if to.Call == jsapi.StreamInfoCall && s.Env.Net != nil && s.Limits() != nil && wire.Field(m.Body[:m.Header], hdrStreamID) != nil {
 		return s.accept(to, m, b, (*request).awaitRevision)
 	}
-	if s.group() != nil && s.getsStamp(to) {
+	if s.group() != nil && harmsIfLate(to.Call) && s.getsStamp(to) {
 		if term, ok := stampOf(m); ok {
 			return s.dispatchStamped(to, m, b, term)
 		}

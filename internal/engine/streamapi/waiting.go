@@ -129,7 +129,7 @@ func (s *Service) holdLeaderless(to *jsapi.Address, m *wire.Msg, b *sublist.Batc
 	if _, server := b.Origin.(sublist.PeerSink); server && !s.elected(to) && !s.ledLast(to) || len(m.Reply) == 0 || to.Call == jsapi.ConsumerNext || to.Call == jsapi.DirectGet {
 		return false
 	}
-	if systemCalls[to.Call] && !s.Account.IsSystem || s.leaderless(to, m.Subject) == nil {
+	if systemCalls[to.Call] && !s.Account.IsSystem || s.leaderless(to, m.Subject) == nil && !s.missedSuccessor(to, m) {
 		return false
 	}
 	if harmsIfLate(to.Call) && b.Link != nil { // see precedesMetaTerm

@@ -140,7 +140,7 @@ func MayManage(subj []byte) bool {
 	if !ok {
 		_, verb, _ = bytes.Cut(subj, []byte(".API."))
 	}
-	return len(verb) > 0 && (verb[0] == 'S' || verb[0] == 'A')
+	return len(verb) > 0 && (verb[0] == 'S' || verb[0] == 'A' || verb[0] == 'I')
 }
 
 const (
