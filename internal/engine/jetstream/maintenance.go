@@ -20,8 +20,9 @@ const maintainEvery = 200 * time.Millisecond
 // maintain gives the groups of streams the members that the metadata specifies, and registers this server's own streams.
 func (rc *reconciler) maintain(ctx context.Context, g *metagroup.Group) {
 	advisedTerm, unknown := uint64(0), time.Now()
+	checks := lastChecks{tasks: rc.tasks, of: map[*partition.Partition]*lastCheck{}}
 	for {
-		rc.reconcileMembers(ctx, g)
+		rc.reconcileMembers(ctx, g, checks)
 		advisedTerm = rc.adviseLeader(g, advisedTerm)
 		rc.env.WatchLeaders()
 		if err := rc.registerOwn(ctx, g); err == nil {
@@ -52,12 +53,13 @@ func (rc *reconciler) adviseLeader(g *metagroup.Group, advised uint64) uint64 {
 }
 
 // reconcileMembers changes the members of the groups that this server leads, if the metadata specifies others.
-func (rc *reconciler) reconcileMembers(ctx context.Context, g *metagroup.Group) {
+func (rc *reconciler) reconcileMembers(ctx context.Context, g *metagroup.Group, checks lastChecks) {
 	changing := rc.env.SelectUnsettled(func(p *partition.Partition) bool { return p.IsLeader() && p.Replicated() && !p.Group.MembersSettled() })
+	checks.keep(changing)
 	noQuorum := false // the meta group has no majority
 	for _, p := range changing {
 		a := p.Assignment()
-		done, err := p.Group.ReconcileMembers(a.Replicas)
+		done, err := p.Group.ReconcileMembers(a.Replicas, func() bool { return checks.passed(p) })
 		if err != nil || !done {
 			continue // it is tried again soon
 		}

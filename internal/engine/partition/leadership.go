@@ -99,8 +99,8 @@ func (g *Group) HandOver() bool {
 const HandOverMax = 2 * time.Second
 
 // ReconcileMembers takes the next step towards the wanted replicas, and reports whether there is nothing left to do.
-// This server must be the leader.
-func (g *Group) ReconcileMembers(want []meta.ReplicaRef) (done bool, err error) {
+// This server must be the leader. The group only loses working replicas once intact reports that this one is.
+func (g *Group) ReconcileMembers(want []meta.ReplicaRef, intact func() bool) (done bool, err error) {
 	p := g.p
 	log := p.Log()
 	status := log.Status()
@@ -126,6 +126,7 @@ func (g *Group) ReconcileMembers(want []meta.ReplicaRef) (done bool, err error) 
 				p.leader.handOver(func() { g.HandOverTo(consensus.Node(step.HandOver)) })
 			}
 		})
+	case len(want) < len(status.Members.Voters) && len(step.Remove) > len(step.Promote) && g.hasSuccessor() && !intact():
 	case !step.Done():
 		return false, log.Change(peerrpc.ChangeOf(step))
 	case !votersMatch(status.Members.Voters, want): // learners are still catching up

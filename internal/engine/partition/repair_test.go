@@ -155,6 +155,36 @@ func TestDamagedMessageIsRepaired(t *testing.T) {
 	})
 }
 
+// TestDamageIsRepairedBeforeScalingDown: nobody has read the damaged message on the replica that stays.
+func TestDamageIsRepairedBeforeScalingDown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := streamtest.NewCluster(t)
+		f.Create(`{"name":"S","subjects":["s"],"num_replicas":3}`)
+		for range 20 {
+			f.Expect("s", strings.Repeat("x", 10_000), `"seq"`)
+		}
+		time.Sleep(2 * time.Minute) // until there are checkpoints
+		fs := f.Kill(2).Restart(1)
+		if damage(t, fs, ".seg") == 0 {
+			t.Fatal("there is no file to damage")
+		}
+		f.Start(2, fs)
+		time.Sleep(time.Minute)
+		makeLeader(f, 2)
+		f.Expect("$JS.API.STREAM.UPDATE.S", `{"name":"S","subjects":["s"],"num_replicas":1}`, `"num_replicas":1`)
+		time.Sleep(time.Minute)
+		for node, s := range f.All() {
+			if has := s.Engine.Partition("A", "S") != nil; has != (node == 2) {
+				t.Errorf("server %d has a replica: %t", node, has)
+			}
+		}
+		for seq := range 20 {
+			f.Expect("$JS.API.STREAM.MSG.GET.S", fmt.Sprintf(`{"seq":%d}`, seq+1), `"data"`)
+		}
+		f.KillAll()
+	})
+}
+
 // newLoggedCluster has a stream S with a consumer and 20 messages, in two checkpoints. The journals no longer have them.
 // Server 1 leads.
 func newLoggedCluster(t *testing.T) (*streamtest.Cluster, *testkit.Log) {
