@@ -142,7 +142,7 @@ complete -c dunlin -n '__fish_seen_subcommand_from drain' -l tlskey -r -F -d 'Ke
 complete -c dunlin -f -n '__fish_seen_subcommand_from mqtt' -a sessions
 complete -c dunlin -f -n '__fish_seen_subcommand_from mqtt' -a remove
 complete -c dunlin -n '__fish_seen_subcommand_from mqtt' -l help -d 'Explain this command'
-complete -c dunlin -n '__fish_seen_subcommand_from mqtt' -l user -x -d 'MQTT user that the session to remove belongs to (default: none)'
+complete -c dunlin -n '__fish_seen_subcommand_from mqtt' -l user -x -d 'User of the session to remove, as "sessions" lists it (default: none)'
 complete -c dunlin -n '__fish_seen_subcommand_from mqtt' -l json -d 'Print JSON instead of text'
 complete -c dunlin -n '__fish_seen_subcommand_from mqtt' -s s -x -d 'Servers to connect to, nats://user:password@host:4222 (default: this machine)'
 complete -c dunlin -n '__fish_seen_subcommand_from mqtt' -l server -x -d 'Servers to connect to, nats://user:password@host:4222 (default: this machine)'
