@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"dunlin/internal/ops/config"
+	"dunlin/internal/proto/subject"
 	"dunlin/internal/testkit"
 	"dunlin/server"
 )
@@ -111,7 +112,7 @@ func introduce(t *testing.T, nc net.Conn, number int) {
 	}
 }
 
-// A client's subscriptions are passed on in lines that other servers accept, however long the subject, and whatever the
+// A client's subscriptions are passed on in lines that other servers accept, with the longest subject, and whatever the
 // name of the queue group.
 func TestLongInterest(t *testing.T) {
 	const groups = 20
@@ -120,7 +121,7 @@ func TestLongInterest(t *testing.T) {
 		subs = append(subs, fmt.Sprintf("x %s%d", strings.Repeat("q", 3900), i))
 	}
 	t.Run("groups", func(t *testing.T) { hearsAcross(t, 0, append(subs, "x"), "x") })
-	long := strings.Repeat("z", 100_000)
+	long := strings.Repeat("z", subject.LenMax)
 	t.Run("subject", func(t *testing.T) { hearsAcross(t, 200_000, []string{long}, long) })
 }
 
