@@ -74,8 +74,8 @@ func TestCloseReasonsAreAllNamed(t *testing.T) {
 	if NotClosed.String() != "" || closeReasons.String() != "Unknown State" {
 		t.Errorf("NotClosed = %q, out of range = %q", NotClosed, closeReasons)
 	}
-	if len(seen) != 37+1 {
-		t.Errorf("%d reasons, nats-server has 37, and one is Dunlin's own", len(seen))
+	if len(seen) != 37+2 {
+		t.Errorf("%d reasons, nats-server has 37, and two are Dunlin's own", len(seen))
 	}
 }
 
