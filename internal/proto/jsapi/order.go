@@ -38,7 +38,7 @@ func (o OrderBy) Key(subject string) string {
 	if o.token == wholeSubject {
 		return subject
 	}
-	for range o.token - 1 {
+	for i := 1; i < o.token && subject != ""; i++ {
 		_, subject, _ = strings.Cut(subject, ".")
 	}
 	key, _, _ := strings.Cut(subject, ".")
