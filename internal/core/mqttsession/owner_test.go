@@ -3,6 +3,7 @@ package mqttsession
 import (
 	"encoding/json"
 	"os"
+	"reflect"
 	"testing"
 )
 
@@ -33,5 +34,23 @@ func TestStoredOwner(t *testing.T) {
 	again, err := json.Marshal(r)
 	if err != nil || string(again)+"\n" != string(sample) {
 		t.Errorf("the session is stored as\n%s, %v; expected\n%s", again, err, sample)
+	}
+}
+
+// TestAbsorb: the later session wins where both have an entry, and only a session with QoS 1 or 2 has a floor.
+func TestAbsorb(t *testing.T) {
+	a0, a1, a2, b1 := Filter{Text: "a"}, Filter{Text: "a", QoS: 1}, Filter{Text: "a", QoS: 2}, Filter{Text: "b", QoS: 1}
+	for name, c := range map[string]struct{ later, earlier, want Record }{
+		"both read the log": {
+			Record{Filters: []Filter{a2}, Floor: 7, Flights: []Flight{{Seq: 8, State: Received}}},
+			Record{Filters: []Filter{a1, b1}, Floor: 3, Flights: []Flight{{Seq: 4}, {Seq: 8}}, Own: []OwnedFlight{{ID: 1, Seq: 2}}},
+			Record{Filters: []Filter{a2, b1}, Floor: 3, Flights: []Flight{{Seq: 4}, {Seq: 8, State: Received}}, Own: []OwnedFlight{{ID: 1, Seq: 2}}},
+		},
+		"only the earlier one": {Record{Filters: []Filter{a0}}, Record{Filters: []Filter{b1}, Floor: 3}, Record{Filters: []Filter{a0, b1}, Floor: 3}},
+		"only the later one":   {Record{Filters: []Filter{b1}, Floor: 7}, Record{Filters: []Filter{a0}}, Record{Filters: []Filter{b1, a0}, Floor: 7}},
+	} {
+		if c.later.Absorb(&c.earlier); !reflect.DeepEqual(c.later, c.want) {
+			t.Errorf("%s: got %+v, expected %+v", name, c.later, c.want)
+		}
 	}
 }

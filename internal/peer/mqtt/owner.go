@@ -3,6 +3,7 @@ package mqtt
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"dunlin/internal/core/mqttsession"
 	"dunlin/internal/proto/mqttwire"
@@ -14,48 +15,72 @@ import (
 
 // load returns the record to resume from, or nil. With clean, it deletes the record instead.
 func (s *session) load(ctx context.Context, clean bool) (*mqttsession.Record, error) {
-	c, own := s.conn, s.key
+	c := s.conn
 	named := mqttsession.Key(c.user, c.id)
-	r, err := s.loadRecord(ctx, clean)
-	if r != nil || err != nil || named == own {
-		return r, err
+	if named == s.key {
+		return s.loadRecord(ctx, clean)
 	}
-	found, err := s.inherit(ctx, named)
+	if clean { // it works without the streams, and waits for them only once
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, requestTimeout)
+		defer cancel()
+	}
+	r, err := s.inherit(ctx, named)
 	switch {
-	case found && clean:
+	case r != nil && clean:
 		s.delete(named, nil)
 		c.acct.removeOffline(named)
-		return nil, nil
-	case clean: // a clean session works without the streams
-		return nil, nil
-	case found:
-		s.key, s.user = named, c.user
-		return s.loadRecord(ctx, false)
-	case err == nil && s.claim.holds(named): // the other connection has ended the session, or moved it to the own key
-		return s.loadRecord(ctx, false)
+	case r != nil:
+		err = s.adopt(ctx, named, r)
 	}
-	return nil, err
+	if err != nil && !clean {
+		return nil, err
+	}
+	return s.loadRecord(ctx, clean)
 }
 
-// inherit takes over the session that is stored under the name in CONNECT, and reports whether it is the client's.
-func (s *session) inherit(ctx context.Context, named string) (found bool, err error) {
+// inherit takes over the session that is stored under the name in CONNECT. It returns nil unless that is the client's.
+func (s *session) inherit(ctx context.Context, named string) (*mqttsession.Record, error) {
 	a := s.conn.acct
 	r, err := a.findRecord(ctx, named)
 	if err != nil || !s.mayInherit(r) {
-		return false, err
+		return nil, err
 	}
 	if err := s.claim.acquire(ctx, named); err != nil {
-		return false, err
+		return nil, err
 	}
 	if r, err = a.findRecord(ctx, named); err != nil || !s.mayInherit(r) { // the other connection has stored it again
-		return false, err
+		return nil, err
 	}
-	if r.Owner == "" {
-		r.Owner = s.owner
-		// After an error, findRecord still returns this record, and the connection stores the next one.
-		_ = a.storeFinal(named, &finalRecord{header: ttlHeader(r.Expiry), body: encodeJSON(r)})
+	return r, nil
+}
+
+// adopt makes the inherited record r the client's session. If the client also has a session under its own key, it has
+// been to an old server since, which has not found that one. The two then become one.
+func (s *session) adopt(ctx context.Context, named string, r *mqttsession.Record) error {
+	a, own := s.conn.acct, s.key
+	earlier, err := a.findRecord(ctx, own)
+	if err != nil {
+		return err
 	}
-	return true, nil
+	s.key, s.user = named, s.conn.user
+	both := earlier != nil && earlier.Owner == s.owner
+	if both {
+		r.Absorb(earlier)
+	} else if r.Owner != "" {
+		return nil
+	}
+	r.Owner = s.owner
+	r.HoldMessages(time.Now().Unix())
+	a.addOffline(named, r, r.From, 0)
+	a.account.Tell(false)
+	// After an error, findRecord still returns this record, and the connection stores the next one.
+	err = a.storeFinal(named, &finalRecord{header: ttlHeader(r.Expiry), body: encodeJSON(r)})
+	if both && err == nil {
+		s.delete(own, nil)
+		a.removeOffline(own)
+	}
+	return nil
 }
 
 // mayInherit reports whether r, which may be nil, belongs to the client. A record without an owner does not say who
@@ -68,6 +93,7 @@ func (s *session) mayInherit(r *mqttsession.Record) bool {
 	case r.Owner != "":
 		return r.Owner == s.owner
 	case c.client.Config().Auth.Reserves(c.user, id):
+		c.logError("MQTT client %q does not get the session that an earlier version stored for user %q: it belongs to the configured user of that name", c.user)
 		return false
 	case id.GoesBy(c.user):
 		return true
@@ -90,8 +116,9 @@ func (a *accountState) returnToOwner(ctx context.Context, r *mqttsession.Record)
 	other, err := a.findRecord(ctx, key)
 	if err == nil && other == nil {
 		r.User = r.Owner.Name()
+		r.HoldMessages(time.Now().Unix())
 		if err = a.storeMessage(ctx, sessionPrefix+key, ttlHeader(r.Expiry), encodeJSON(r)); err == nil {
-			a.addOffline(key, r, mqttsession.FirstOwned(r.Own), r.Floor+1)
+			a.addOffline(key, r, r.From, 0)
 			a.account.Tell(false)
 		}
 	}

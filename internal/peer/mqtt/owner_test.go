@@ -277,3 +277,42 @@ func TestInheritedSessionInCluster(t *testing.T) {
 	admin.publish(t, n[0], "later")
 	receive(t, second, "later")
 }
+
+// TestSessionFromBothVersions: during an upgrade, a client with a session from a new server has reached an old one, and
+// begun a second session there. Back on a new server it has one, with the filters and messages of both.
+func TestSessionFromBothVersions(t *testing.T) {
+	t.Parallel()
+	s, token := startWithIssuer(t, nil)
+	ann := login{"device", token("ann", "home", "work"), nil}
+	m := ann.connect(t, s, "lamp", keepSession, 0)
+	m.Send(0x82, 0, 1, "work/desk", 1)
+	m.Want(0x90, 0, 1, 1)
+	leave(m)
+	p := admin.connect(t, s, "sensor", cleanSession, 0)
+	p.Send(0x32, "work/desk", 0, 1, []byte("early"))
+	p.Want(0x40, 0, 1)
+	stored := storeSample(t, s, "device")
+
+	m = ann.connect(t, s, "lamp", keepSession, 1)
+	if got := m.Read(); !strings.HasSuffix(string(got), "early") {
+		t.Errorf("got %q, expected the message of the first session", got)
+	}
+	receive(t, m, "waiting")
+	own := testkit.Must[*mqttsession.Record](t)(mqttsession.ParseRecord([]byte(stored(mqttsession.Key("device", "lamp"))))).Owner
+	if r := stored(own.Key("lamp")); own == "" || r != "" {
+		t.Errorf("the owner is %q, and the session that nobody will resume is still there: %s", own, r)
+	}
+}
+
+// TestInheritedSessionKeepsMessages: other servers take what a session needs from its latest record. So the record that
+// names the owner must not repeat that nothing was waiting at the disconnect.
+func TestInheritedSessionKeepsMessages(t *testing.T) {
+	t.Parallel()
+	s, token := startWithIssuer(t, nil)
+	storeSample(t, s, "device")
+	records := testkit.Receive(t, testkit.Connect(t, s, nats.UserInfo("admin", "admin")), "$MQTT.sess.*")
+	login{"device", token("ann", "home"), nil}.connect(t, s, "lamp", keepSession, 1)
+	if r := records(testkit.Patience); !strings.Contains(r, `"away":true,"from":1,`) {
+		t.Errorf("the record %s lets other servers purge the waiting message", r)
+	}
+}

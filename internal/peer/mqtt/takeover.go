@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 
 	"dunlin/internal/core/sublist"
 	"dunlin/internal/proto/sysapi"
@@ -50,9 +49,6 @@ func (cl *claim) acquire(ctx context.Context, key string) error {
 	}
 	return err
 }
-
-// holds reports whether key has been acquired. Only the reader may call it.
-func (cl *claim) holds(key string) bool { return slices.Contains(cl.keys, key) }
 
 // evict closes the connection and waits until the claim is released.
 func (cl *claim) evict(ctx context.Context, reason sysapi.CloseReason) error {
