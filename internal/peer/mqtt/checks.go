@@ -52,6 +52,21 @@ func checkTopics(buf []byte, m *mqttwire.Message) ([]byte, error) {
 	return appendSubject(buf, m.Topic)
 }
 
+// refusesEarly reports whether m is certain to be refused when it is published, and logs why. subj is from checkTopics,
+// and is overwritten. Only the reader may call it.
+func (c *conn) refusesEarly(m *mqttwire.Message, subj []byte) bool {
+	if isReserved(m.Topic) || c.mayNeverPublish(subj) {
+		c.logError("MQTT client %q may not publish to %q", m.Topic)
+		return true
+	}
+	to, ok := m.Props.Get(mqttwire.ResponseTopic)
+	if !ok {
+		return false
+	}
+	reply, err := appendSubject(subj[:0], to.Data)
+	return err != nil || !c.publisher.responses.allows(c, reply)
+}
+
 // mayNeverPublish reports whether a message to subj is certain to be refused. Otherwise a mapping or an open request
 // may still decide.
 func (c *conn) mayNeverPublish(subj []byte) bool {

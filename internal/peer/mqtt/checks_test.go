@@ -146,6 +146,8 @@ func TestResponseTopicNeedsRights(t *testing.T) {
 			m.Send(0x30, "service", props, []byte(to))
 			m.Send(0x33, "service", 0, 1, props, []byte(to))
 			m.Want(0x40, 0, 1, 0x87)
+			m.Send(0x34, "service", 0, 2, props, []byte(to))
+			m.Want(0x50, 0, 2, 0x87)
 		}
 	}
 	for _, to := range []string{"inbox", "open"} {

@@ -99,8 +99,7 @@ func (r *qos2Receiver) handlePublish(m *mqttwire.Message) error {
 	if err != nil {
 		return err
 	}
-	if isReserved(m.Topic) || c.mayNeverPublish(subj) { // it must not take space in the stream until it is released
-		c.logError("MQTT client %q may not publish to %q", m.Topic)
+	if c.refusesEarly(m, subj) { // it must not be acknowledged, nor take space in the stream until it is released
 		c.acker.acknowledgeNow(mqttwire.Pubrec, m.ID, mqttwire.CodeNotAuthorized)
 		return nil
 	}
