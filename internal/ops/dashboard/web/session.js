@@ -41,7 +41,7 @@ async function logIn() {
   const answer = await fetch('nats').catch((error) => ({ ok: false, text: () => error.message }));
   if (!answer.ok) {
     const text = (await answer.text()).trim();
-    dialog('Nobody can log in here', el('p', {}, `${text}.`), 'OK', () => {});
+    dialog('Nobody can log in here', el('p', {}, `${text.charAt(0).toUpperCase()}${text.slice(1)}.`), 'OK', () => {});
     return;
   }
   const door = await answer.json();
