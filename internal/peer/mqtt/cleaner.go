@@ -5,10 +5,12 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"slices"
 	"strconv"
 	"sync/atomic"
 	"time"
 
+	"dunlin/internal/base/task"
 	"dunlin/internal/core/mqttsession"
 	"dunlin/internal/core/sublist"
 	"dunlin/internal/engine/local"
@@ -75,6 +77,7 @@ func (cl *cleaner) run(ctx context.Context) {
 		leader          string
 		delay           purgeDelay
 	)
+	cl.exchangeFloors(1) // the others must know of this server before it has clients
 	for {
 		select {
 		case <-ctx.Done():
@@ -89,9 +92,9 @@ func (cl *cleaner) run(ctx context.Context) {
 			gaps = now
 			a.markUnsearched()
 		}
+		cl.forgetLostServers(ctx)
 		a.searchLog(ctx, offered)
-		needed, purges := cl.exchangeFloors(cl.localFloor())
-		needed = min(needed, offered+1)
+		needed, purges := cl.exchangeFloors(min(cl.localFloor(), offered+1))
 		var info struct {
 			State   jsapi.StreamState
 			Cluster struct{ Leader string }
@@ -137,21 +140,48 @@ func (cl *cleaner) localFloor() (first uint64) {
 }
 
 // exchangeFloors announces this server's floor and returns the cluster's. Only the server with the lowest name purges.
+// The announcement covers servers that have fallen silent, which those that begin to serve MQTT now have never heard.
 func (cl *cleaner) exchangeFloors(first uint64) (floor uint64, purges bool) {
-	a, purges := cl.acct, true
+	a := cl.acct
+	floor, purges = first, true
+	task.Locked(&a.mu, func() {
+		for name, f := range cl.floors {
+			floor, purges = min(floor, f.first), purges && a.service.server < name
+			if time.Since(f.at) > tickInterval*3/2 {
+				first = min(first, f.first)
+			}
+		}
+	})
 	if a.clustered() {
 		a.client.Publish(floorPrefix+a.service.server, "", nil, strconv.AppendUint(nil, first, 10))
 	}
+	return floor, purges
+}
+
+// forgetLostServers drops the floors of servers that are gone. Such a floor holds the log until this server has
+// registered the sessions that were connected there, since a server that crashes cannot report them as offline.
+func (cl *cleaner) forgetLostServers(ctx context.Context) {
+	a := cl.acct
+	var lost []string
+	task.Locked(&a.mu, func() {
+		for name, f := range cl.floors {
+			if time.Since(f.at) > 3*tickInterval {
+				lost = append(lost, name)
+			}
+		}
+	})
+	// While the route to a silent server is open, its claims make its sessions look connected.
+	lost = slices.DeleteFunc(lost, func(name string) bool {
+		return a.account.Subs.Below([]byte(responsePrefix+name), func(*sublist.Sub) bool { return true })
+	})
+	if len(lost) == 0 || a.loadOrphans(ctx) != nil { // the next tick tries again
+		return
+	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	for name, f := range cl.floors {
-		if time.Since(f.at) > 3*tickInterval {
-			delete(cl.floors, name) // the server is gone, and so are its connections
-			continue
-		}
-		first, purges = min(first, f.first), purges && a.service.server < name
+	for _, name := range lost {
+		delete(cl.floors, name)
 	}
-	return first, purges
 }
 
 // groupFloor lowers first to the first sequence that a group needs. It returns 0 if that is unknown.

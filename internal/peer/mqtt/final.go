@@ -101,10 +101,7 @@ func (a *accountState) findRecord(ctx context.Context, key string) (*mqttsession
 	if r := a.unstoredRecord(key); err != nil && r != nil { // the disk may be full; the stream has nothing newer
 		return mqttsession.ParseRecord(r.body)
 	}
-	a.mu.Lock()
-	known := a.offline[key] != nil
-	a.mu.Unlock()
-	if !known && !a.clustered() && !a.sharedStore.Load() { // a server that is alone knows all stored sessions
+	if !a.isOffline(key) && !a.clustered() && !a.sharedStore.Load() { // a server that is alone knows all stored sessions
 		return nil, nil
 	}
 	resp, err := a.request(ctx, lastInSessions+sessionPrefix+key, nil)

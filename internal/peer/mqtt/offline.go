@@ -130,6 +130,38 @@ func (a *accountState) loadSessions(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	return a.readRecords(ctx, func(key string, r *mqttsession.Record, err error) {
+		switch {
+		case err != nil:
+			a.service.log.Error("MQTT: a stored session cannot be used: " + err.Error())
+			a.addOffline(key, new(mqttsession.Record), 0, 0) // so that its client gets the error
+		case r == nil || a.connectedElsewhere(key):
+		case r.Floor < last:
+			a.addOffline(key, r, mqttsession.FirstOwned(r.Own), r.Floor+1)
+		default:
+			a.addOffline(key, r, mqttsession.FirstOwned(r.Own), 0)
+		}
+	})
+}
+
+// loadOrphans registers the stored sessions that are neither connected nor known to be offline.
+func (a *accountState) loadOrphans(ctx context.Context) error {
+	return a.readRecords(ctx, func(key string, r *mqttsession.Record, _ error) {
+		if r != nil && !a.isOffline(key) && !a.isConnected(key) {
+			a.addOffline(key, r, mqttsession.FirstOwned(r.Own), r.Floor+1)
+		}
+	})
+}
+
+// isOffline reports whether a session is registered as offline.
+func (a *accountState) isOffline(key string) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.offline[key] != nil
+}
+
+// readRecords calls visit with what ParseRecord returns for each stored session, and then announces any new interest.
+func (a *accountState) readRecords(ctx context.Context, visit func(key string, r *mqttsession.Record, err error)) error {
 	defer a.account.Tell(false)
 	q := batchRequest{Seq: 1, Subjects: []string{sessionPrefix + ">"}, Batch: loadBatch, MaxBytes: readBytesMax}
 	for {
@@ -138,18 +170,8 @@ func (a *accountState) loadSessions(ctx context.Context) error {
 			return err
 		}
 		for _, resp := range list {
-			key := string(storedSubject(resp.header, sessionPrefix))
 			r, err := mqttsession.ParseRecord(resp.body)
-			switch {
-			case err != nil:
-				a.service.log.Error("MQTT: a stored session cannot be used: " + err.Error())
-				a.addOffline(key, new(mqttsession.Record), 0, 0) // so that its client gets the error
-			case r == nil || a.connectedElsewhere(key):
-			case r.Floor < last:
-				a.addOffline(key, r, mqttsession.FirstOwned(r.Own), r.Floor+1)
-			default:
-				a.addOffline(key, r, mqttsession.FirstOwned(r.Own), 0)
-			}
+			visit(string(storedSubject(resp.header, sessionPrefix)), r, err)
 			q.Seq = seqOf(resp.header) + 1
 		}
 	}
