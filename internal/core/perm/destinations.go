@@ -1,5 +1,11 @@
 package perm
 
+import (
+	"strings"
+
+	"dunlin/internal/proto/subject"
+)
+
 // Copy returns s as a value. For a nil Set, that is the zero value, which also allows everything.
 func (s *Set) Copy() Set {
 	if s == nil {
@@ -38,7 +44,17 @@ func (s *Set) CanPublishIn(domain string, subj []byte) bool {
 // CanPublishAll reports whether every subject that matches pattern may be published to. It may return false if only
 // several entries together allow them all.
 func (s *Set) CanPublishAll(pattern []byte) bool {
-	return s == nil || s.pubAllow.covers(pattern, nil) && !s.pubDeny.overlaps(pattern, nil)
+	return s == nil || s.pubAllow.covers(pattern, nil) && !s.pubDeny.overlaps(pattern, nil) && !s.deniesBucket(string(pattern))
+}
+
+// deniesBucket reports whether pattern may reach a denied subject of a bucket through the API prefix of any domain.
+func (s *Set) deniesBucket(pattern string) bool {
+	for _, buckets := range [...]string{"$JS.*.API.$KV.>", "$JS.*.API.$OBJ.>"} {
+		if both, ok := subject.Intersect(pattern, buckets); ok && s.pubDeny.overlaps([]byte(strings.SplitN(both, ".", 4)[3]), nil) {
+			return true
+		}
+	}
+	return false
 }
 
 // CanReceiveAll reports whether a subscription to pattern is accepted, and gets all of its messages.

@@ -31,3 +31,18 @@ func TestPatternsAsDestinations(t *testing.T) {
 		}
 	}
 }
+
+func TestCanPublishAllSeesBucketsOfDomains(t *testing.T) {
+	set, err := perm.Compile(&perm.Permissions{Publish: &perm.Subjects{Deny: []string{"$KV.secret.>"}}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for pattern, want := range map[string]bool{
+		"$JS.hub.API.$KV.*.k": false, "$JS.hub.API.$KV.secret.k": false, "*.*.*.*.secret.k": false, "$JS.>": false,
+		"$JS.hub.API.$KV.open.>": true, "$JS.hub.API": true, "out.>": true,
+	} {
+		if set.CanPublishAll([]byte(pattern)) != want {
+			t.Errorf("%s is allowed: %t", pattern, !want)
+		}
+	}
+}

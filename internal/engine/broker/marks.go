@@ -166,7 +166,7 @@ func (all Restorer) CheckHeader(header []byte) []byte {
 // listed is a Sender that is only known by its permissions.
 type listed struct{ set *perm.Set }
 
-func (l listed) MayPublish(subj []byte) bool { return l.set.CanPublish(subj) }
+func (l listed) MayPublish(subj []byte) bool { return l.set.CanPublishAll(subj) }
 func (l listed) Permissions() perm.Set       { return l.set.Copy() }
 
 // refuseMarked returns header without its marks. A denied subject of a schedule becomes invalid, so that replicas of

@@ -175,16 +175,25 @@ func (s *StreamSource) appendDestinations(list []Destination, setting, api strin
 	}
 	read.Subject = call(ConsumerCreate) + ".*" // the server chooses the name
 	read.Instead = append(read.Instead, call(ConsumerCreate), read.Subject)
-	if len(s.SubjectTransforms) == 1 && s.SubjectTransforms[0].Source != "" {
-		read.Subject += "." + s.SubjectTransforms[0].Source
-	} else if len(s.SubjectTransforms) == 0 && s.FilterSubject != "" {
-		read.Subject += "." + s.FilterSubject
+	if len(s.SubjectTransforms) == 0 {
+		list = append(list, read.withFilter(s.FilterSubject))
 	}
-	list = append(list, read)
+	for i, t := range s.SubjectTransforms { // one for each, so that an update cannot add a filter unchecked
+		read.Setting = fmt.Sprintf("%s.subject_transforms[%d]", setting, i)
+		list = append(list, read.withFilter(t.Source))
+	}
 	if e := s.External; e != nil && e.DeliverPrefix != "" {
 		list = appendDestination(list, "", Destination{Setting: setting + ".external.deliver", Subject: e.DeliverPrefix + ".*", Use: Delivers})
 	}
 	return list
+}
+
+// withFilter returns a request to create a consumer with a filter, which may be empty.
+func (d Destination) withFilter(filter string) Destination {
+	if filter != "" {
+		d.Subject += "." + filter
+	}
+	return d
 }
 
 // transformPattern returns a pattern that matches every result of a subject transform with this destination.

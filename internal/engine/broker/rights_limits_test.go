@@ -1,0 +1,54 @@
+package broker_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"dunlin/internal/proto/jsapi"
+	"dunlin/internal/testkit"
+)
+
+// These tests are about permissions that the matrix does not have, and about the edges of what they allow.
+
+// withAnn starts a server whose user ann has these permissions.
+func withAnn(t *testing.T, permissions string) (boss, ann *user, s *testkit.Server) {
+	t.Parallel()
+	s = testkit.StartFromConfig(t, "home", streamsIn(t, "hub")+
+		"accounts { A { jetstream: enabled, users: [{user: boss, password: boss}, {user: ann, password: ann, permissions: "+permissions+"}] } }")
+	api := jsapi.Prefix("")
+	return &user{t: t, nc: testkit.ConnectAs(t, s, "boss"), api: api}, &user{t: t, nc: testkit.ConnectAs(t, s, "ann"), api: api, name: "ann"}, s
+}
+
+func TestEachFilterOfASourceNeedsPermission(t *testing.T) {
+	boss, ann, _ := withAnn(t, `{publish: ["$JS.API.STREAM.*.MINE", "$JS.API.CONSUMER.CREATE.THEIRS.*.open.>"]}`)
+	filtered := func(filters ...string) string {
+		for i := range filters {
+			filters[i] = fmt.Sprintf(`{"src":%q}`, filters[i])
+		}
+		return streamConfig("MINE", `"sources":[{"name":"THEIRS","subject_transforms":[`+strings.Join(filters, ",")+`]}]`)
+	}
+	ann.must("STREAM.CREATE.MINE", filtered("open.a", "open.b"))
+	boss.must("STREAM.UPDATE.MINE", filtered("granted.a", "granted.b"))
+	ann.must("STREAM.UPDATE.MINE", filtered("open.a", "granted.b", "granted.a"))
+	for _, config := range []string{filtered(), filtered("granted.a", "secret")} {
+		if why := ann.call("STREAM.UPDATE.MINE", config); !strings.Contains(why, "permissions violation") {
+			t.Errorf("%s: %q", config, why)
+		}
+	}
+}
+
+func TestADomainDoesNotHideADeniedBucket(t *testing.T) {
+	_, ann, _ := withAnn(t, `{publish: {deny: "$KV.secret.>"}}`)
+	for to, allowed := range map[string]bool{
+		"$JS.hub.API.$KV.{{wildcard(1)}}.k": false, "$JS.{{wildcard(1)}}.API.$KV.secret.k": false, "$JS.hub.API.$KV.open.{{wildcard(1)}}": true,
+	} {
+		if why := ann.create(fmt.Sprintf(`"subjects":["in%d.*"],"republish":{"src":"in%[1]d.*","dest":%q}`, ann.count, to)); why == "" != allowed {
+			t.Errorf("republishing to %s: %q", to, why)
+		}
+	}
+	c := &jsapi.ConsumerConfig{Durable: "c", AckPolicy: jsapi.AckExplicit, Metadata: map[string]string{jsapi.MetaDeadLetter: "$JS.hub.API.$KV.secret.k"}}
+	if why := ann.restore(ann.newName(), `"description":""`, c); !strings.Contains(why, "permissions violation") {
+		t.Errorf("a restored dead letter: %q", why)
+	}
+}
