@@ -176,7 +176,7 @@ func (p *Publisher) checkReply(r *Rights, m *wire.Msg, limited bool) bool {
 	case perm.IsControl(reply): // the server sends nothing there, but a subscriber would, with its own permissions
 		return !perm.IsCall(reply) || first.rightsOfSender().Sender == nil
 	case !perm.IsControl(m.Subject): // a stream responds, too; other subscribers are responsible for their responses
-		return !limited || first.inboxes.judge(first.rightsOfSender(), reply, p.Now) != denied || !p.inboxes.stored(r, m.Subject, p.Now)
+		return !limited || first.inboxes.judge(first.rightsOfSender(), reply, p.Now) != denied || !p.inboxes.responds(r, m.Subject, p.Now)
 	case first != p:
 		return first.inboxes.judge(first.rightsOfSender(), reply, p.Now) != denied
 	case m.Header > 0 && marked(m.Body[:m.Header], settingReply, unstored) && p.inboxes.stored(r, reply, p.Now):

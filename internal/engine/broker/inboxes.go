@@ -18,6 +18,7 @@ type inboxes struct {
 type inbox struct {
 	access access // denied: each one has to be judged by itself
 	free   bool   // no stream stores any
+	silent bool   // no stream responds to any
 }
 
 // Limits of what inboxes remembers.
@@ -34,9 +35,14 @@ func (in *inboxes) judge(r *Rights, reply []byte, now int64) access {
 	return r.judge(&jsapi.Destination{Subject: string(reply), Use: jsapi.Delivers})
 }
 
-// stored is Rights.stored for a subject of a request.
+// stored is Rights.stored for a reply subject.
 func (in *inboxes) stored(r *Rights, subj []byte, now int64) bool {
 	return !in.of(r, subj, now).free && r.stored(subj)
+}
+
+// responds reports whether a stream responds to a message to subj.
+func (in *inboxes) responds(r *Rights, subj []byte, now int64) bool {
+	return !in.of(r, subj, now).silent && r.Account.Stored.Responds(string(subj))
 }
 
 func (in *inboxes) of(r *Rights, subj []byte, now int64) inbox {
@@ -52,7 +58,8 @@ func (in *inboxes) of(r *Rights, subj []byte, now int64) inbox {
 		return found
 	}
 	all := string(prefix) + string(subject.Any)
-	found = inbox{r.judge(&jsapi.Destination{Subject: all, Use: jsapi.Delivers}), !r.Account.Stored.Overlap(all)}
+	found = inbox{access: r.judge(&jsapi.Destination{Subject: all, Use: jsapi.Delivers}), free: !r.Account.Stored.Overlap(all)}
+	found.silent = found.free || !r.Account.Stored.Responds(all)
 	if in.known == nil {
 		in.known = map[string]inbox{}
 	}

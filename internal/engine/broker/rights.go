@@ -2,6 +2,7 @@ package broker
 
 import (
 	"slices"
+	"strings"
 
 	"dunlin/internal/core/account"
 	"dunlin/internal/core/perm"
@@ -79,7 +80,7 @@ func (r *Rights) judge(d *jsapi.Destination) access {
 		if r.mayPublish(subj) {
 			return granted
 		}
-	case r.maySendStored(subj):
+	case r.importer == nil && strings.HasPrefix(d.Subject, "_INBOX"), r.maySendStored(subj): // a pull may name any inbox, too
 		return granted
 	case r.mayReceive(subj, []byte(d.Queue)) && !r.stored(subj):
 		return unstored

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/nats-io/nats.go"
+
 	"dunlin/internal/proto/jsapi"
 	"dunlin/internal/testkit"
 )
@@ -51,4 +53,24 @@ func TestADomainDoesNotHideADeniedBucket(t *testing.T) {
 	if why := ann.restore(ann.newName(), `"description":""`, c); !strings.Contains(why, "permissions violation") {
 		t.Errorf("a restored dead letter: %q", why)
 	}
+}
+
+// TestAuditedRequestIsPassedOn: a proxy keeps the requester's reply subject, and the stream does not respond to it.
+func TestAuditedRequestIsPassedOn(t *testing.T) {
+	boss, _, s := withAnn(t, `{publish: "work.>", subscribe: "_INBOX.>"}`)
+	boss.must("STREAM.CREATE.AUDIT", streamConfig("AUDIT", `"subjects":["work.audited"],"no_ack":true`))
+	boss.must("STREAM.CREATE.QUEUE", streamConfig("QUEUE", `"subjects":["work.queued"]`))
+	ann := testkit.JoinAs(t, s, "ann")
+	ann.Send("PUB work.audited bob.inbox.1 0\r\n\r\nPUB work.queued bob.inbox.2 0\r\n\r\n")
+	ann.Want(`-ERR 'Permissions Violation for Publish with Reply of "bob.inbox.2"'`)
+}
+
+// TestConsumersOfOthersDeliverToTheirInboxes: a user with a private inbox may create and restore them.
+func TestConsumersOfOthersDeliverToTheirInboxes(t *testing.T) {
+	_, ann, s := withAnn(t, `{publish: ["$JS.API.>", "$JS.SNAPSHOT.>"], subscribe: "ann.inbox.>"}`)
+	ann.nc = testkit.Connect(t, s, nats.UserInfo("ann", "ann"), nats.CustomInboxPrefix("ann.inbox"))
+	if why := ann.restore("S", `"description":""`, &jsapi.ConsumerConfig{Durable: "c", DeliverSubject: nats.NewInbox()}); why != "" {
+		t.Fatal(why)
+	}
+	ann.must("CONSUMER.CREATE.S.d", consumerConfig("S", "d", deliverTo(nats.NewInbox())))
 }

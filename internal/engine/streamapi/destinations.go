@@ -90,10 +90,10 @@ func (r *request) restorer() broker.Restorer {
 }
 
 // stores is the function behind account.StoredSubjects.
-func (s *Service) stores(pattern string) bool {
+func (s *Service) stores(pattern string, responding bool) bool {
 	pattern = pattern[jsapi.DomainLen(pattern):]
 	stores := func(own string) bool { return subject.Overlap(own, pattern) && strings.Trim(own, "*>.") != "" }
 	return slices.ContainsFunc(s.accountStreams().Overlapping([]string{pattern}), func(c *jsapi.StreamConfig) bool {
-		return slices.ContainsFunc(c.Subjects, stores)
+		return (!responding || !c.NoAck) && slices.ContainsFunc(c.Subjects, stores)
 	})
 }
