@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"bytes"
 	"slices"
 
 	"dunlin/internal/core/account"
@@ -40,6 +41,16 @@ func detail(im *account.ServiceImport) Detail {
 
 // RequestInfo is the header field that describes the requester to a service.
 const RequestInfo = "Nats-Request-Info"
+
+// IsRequesterField reports whether a client might take a line of a header for RequestInfo. Some clients ignore case and
+// surrounding spaces.
+func IsRequesterField(line []byte) bool {
+	const n = len(RequestInfo)
+	for len(line) > 0 && line[0] <= ' ' {
+		line = line[1:]
+	}
+	return len(line) > n && bytes.EqualFold(line[:n], []byte(RequestInfo)) && bytes.HasPrefix(bytes.TrimSpace(line[n:]), []byte(":"))
+}
 
 // ackPrefix begins the reply subjects for acknowledging messages of consumers, which have the same meaning in every
 // account.
@@ -147,7 +158,11 @@ func (p *Publisher) ask(im *account.ServiceImport) int {
 	c.pub.MayControl = p.MayControl
 	if r, ok := p.Origin.(Requestor); ok {
 		var room [256]byte
-		c.header = wire.SetField(c.header[:0], header, RequestInfo, r.RequestInfo(room[:0], much, service))
+		c.header = append(wire.OpenHeader(c.header[:0], header, IsRequesterField), RequestInfo+": "...)
+		c.header = append(append(c.header, r.RequestInfo(room[:0], much, service)...), "\r\n\r\n"...)
+		header = c.header
+	} else if hasLine(header, IsRequesterField) { // a stream passes on what a client has written
+		c.header = append(wire.OpenHeader(c.header[:0], header, IsRequesterField), "\r\n"...)
 		header = c.header
 	}
 	n := p.goOn(c, header, m.Body[m.Header:], im.Export.Trace)

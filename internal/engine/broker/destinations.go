@@ -30,11 +30,11 @@ func NeedsCheck(m *wire.Msg) bool {
 		m.Header > 0 && mayNameSubjects(m.Body[:m.Header]) || mayWait(m) && jsapi.Configures(m.Subject)
 }
 
-// mayNameSubjects reports whether a line of header begins like the fields of schedules and traces.
+// mayNameSubjects reports whether a line of header begins like the fields of schedules, traces and servers.
 func mayNameSubjects(header []byte) bool {
 	const n = len("Nats-Sc")
 	for len(header) > n {
-		if start := header[:n]; string(start) == "Nats-Sc" || string(start) == "Nats-Tr" {
+		if start := header[:n]; string(start) == "Nats-Sc" || string(start) == "Nats-Tr" || string(start) == serverField {
 			return true
 		}
 		end := bytes.IndexByte(header, '\n')
@@ -49,22 +49,47 @@ func mayNameSubjects(header []byte) bool {
 func (p *Publisher) check(m *wire.Msg, came []byte) bool {
 	r := p.rightsOfSender()
 	limited := r.limited()
-	if len(m.Reply) > 0 && !p.checkReply(r, m, limited) {
-		return false
-	}
-	if !limited {
-		return true
-	}
-	if m.Header > 0 {
+	if limited && m.Header > 0 {
+		if perm.IsControl(m.Subject) {
+			dropServerFields(m)
+		}
 		// A consumer's message is a copy of a stored one, which a mirror must get as it is.
 		if header, changed := r.checkHeader(m.Body[:m.Header], !bytes.HasPrefix(m.Reply, []byte(ackPrefix))); changed {
 			replaceHeader(nil, m, header)
 		}
 	}
-	if p.MayControl && jsapi.Configures(m.Subject) {
+	if len(m.Reply) > 0 && !p.checkReply(r, m, limited) {
+		return false
+	}
+	if limited && p.MayControl && jsapi.Configures(m.Subject) {
 		r.checkRequest(m, came)
 	}
 	return true
+}
+
+// serverField begins the header fields with which servers tell each other how to handle a request.
+const serverField = "Dunlin-"
+
+// dropServerFields removes those fields from a user's request, except for marks. With them, the request could use up
+// what the account has for requests between servers.
+func dropServerFields(m *wire.Msg) {
+	drop := func(line []byte) bool {
+		return bytes.HasPrefix(line, []byte(serverField)) && !bytes.HasPrefix(line, []byte(hdrDenied))
+	}
+	if header := m.Body[:m.Header]; hasLine(header, drop) {
+		replaceHeader(nil, m, append(wire.OpenHeader(nil, header, drop), "\r\n"...))
+	}
+}
+
+// hasLine reports whether is accepts a line of header.
+func hasLine(header []byte, is func(line []byte) bool) bool {
+	for len(header) > 0 {
+		var line []byte
+		if line, header, _ = bytes.Cut(header, []byte{'\n'}); is(line) {
+			return true
+		}
+	}
+	return false
 }
 
 // checkRequest marks the destinations in the body of an API request.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"dunlin/internal/engine/broker"
 	"dunlin/internal/proto/jsapi"
 	"dunlin/internal/testkit"
 )
@@ -73,4 +74,63 @@ func TestConsumersOfOthersDeliverToTheirInboxes(t *testing.T) {
 		t.Fatal(why)
 	}
 	ann.must("CONSUMER.CREATE.S.d", consumerConfig("S", "d", deliverTo(nats.NewInbox())))
+}
+
+func TestRequestLosesTheFieldsOfServers(t *testing.T) {
+	p, _ := restrictedPublisher(t)
+	const mark = "Dunlin-Denied: republish\r\n"
+	for _, name := range []string{"Dunlin-Stream-Id", "Dunlin-Revision", "Dunlin-Term", "Dunlin-Again"} {
+		header := "NATS/1.0\r\n" + mark + name + ": 1\r\nA: b\r\n\r\n"
+		if got := checked(t, p, "$JS.API.STREAM.INFO.S", header, ""); string(got) != "NATS/1.0\r\n"+mark+"A: b\r\n\r\n" {
+			t.Errorf("a call has the header %q", got)
+		}
+		if got := checked(t, p, "mine.x", header, ""); string(got) != header {
+			t.Errorf("an ordinary message has the header %q", got)
+		}
+	}
+}
+
+const serviceOfA = `accounts {
+	A { jetstream: enabled, users: [{user: a, password: a}], exports: [{service: "$JS.API.>"}, {service: "who"}] }
+	B {
+		jetstream: enabled
+		users: [{user: b, password: b}, {user: worker, password: worker, permissions: {publish: "A.STREAM.INFO.*", allow_responses: true}}]
+		imports: [{service: {account: A, subject: "$JS.API.>"}, to: "A.>"}, {service: {account: A, subject: "who"}}]
+	}
+}
+`
+
+// TestAnAnswerIsNoCallUnderAnotherName: allow_responses does not open an imported API.
+func TestAnAnswerIsNoCallUnderAnotherName(t *testing.T) {
+	t.Parallel()
+	s := testkit.StartFromConfig(t, "home", serviceOfA+testkit.JetStreamBlock(t))
+	a := &user{t: t, nc: testkit.ConnectAs(t, s, "a"), api: jsapi.Prefix("")}
+	worker := &user{t: t, nc: testkit.ConnectAs(t, s, "worker"), api: "A."}
+	a.must("STREAM.CREATE.S", streamConfig("S", `"subjects":["s"]`))
+	a.store("s", nil)
+	work := testkit.Must[*nats.Subscription](t)(worker.nc.SubscribeSync("work"))
+	worker.must("STREAM.INFO.S", "")
+	(&user{t: t, nc: testkit.ConnectAs(t, s, "b")}).send("work", "A.STREAM.PURGE.S", "")
+	worker.send(testkit.Must[*nats.Msg](t)(work.NextMsg(testkit.Patience)).Reply, "_INBOX.x", "")
+	worker.must("STREAM.INFO.S", "")
+	if n := worker.stored("S", "s"); n != 1 {
+		t.Errorf("the stream has %d messages", n)
+	}
+}
+
+// TestOnlyTheServerNamesTheRequester: some clients ignore the case of header names.
+func TestOnlyTheServerNamesTheRequester(t *testing.T) {
+	t.Parallel()
+	s := testkit.StartFromConfig(t, "home", serviceOfA+testkit.JetStreamBlock(t))
+	a, b := testkit.ConnectAs(t, s, "a"), &user{t: t, nc: testkit.ConnectAs(t, s, "b"), api: jsapi.Prefix("")}
+	requests := testkit.Must[*nats.Subscription](t)(a.SubscribeSync("who"))
+	testkit.Publish(t, a, "flush", "")
+	b.must("STREAM.CREATE.S", streamConfig("S", `"subjects":["s"],"republish":{"src":"s","dest":"who"}`))
+	for _, to := range []string{"who", "s"} {
+		b.publish(&nats.Msg{Subject: to, Header: nats.Header{strings.ToLower(broker.RequestInfo): {"forged"}, "Other": {"kept"}}})
+		header := fmt.Sprint(testkit.Must[*nats.Msg](t)(requests.NextMsg(testkit.Patience)).Header)
+		if strings.Contains(header, "forged") || !strings.Contains(header, "kept") {
+			t.Errorf("through %s, the service gets the header %s", to, header)
+		}
+	}
 }

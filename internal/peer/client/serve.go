@@ -338,7 +338,11 @@ func (c *Client) publish(m *wire.Msg) {
 	c.alike = hit.Verdict == allowed && !opts.Verbose && !opts.Pedantic && !checked && !p.Remaps(came)
 	// From here on, the number of recipients only matters if there is a reply subject.
 	asks := opts.NoResponders && len(m.Reply) > 0
-	if p.Publish(m, hit, !asks && !c.cfg.Trace) == 0 && asks {
+	// The requester chose the subject of a response that only allow_responses permits. An import must not turn it into a call.
+	p.MayControl = hit.Verdict == allowed || perm.IsControl(m.Subject)
+	delivered := p.Publish(m, hit, !asks && !c.cfg.Trace)
+	p.MayControl = true
+	if delivered == 0 && asks {
 		c.noResponders(m.Reply, m.Subject)
 	}
 }
