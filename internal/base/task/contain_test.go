@@ -76,6 +76,7 @@ func (brokenHandler) Handle(context.Context, slog.Record) error { bug(); return 
 func deep(calls int) {
 	if calls == 0 {
 		bug()
+		return
 	}
 	deep(calls - 1)
 }

@@ -75,7 +75,8 @@ func TestLongTopics(t *testing.T) {
 	m.Send(0x82, 0, 1, 0, longest, 1, long, 0, "$share/g/"+long, 0, "$share/"+strings.Repeat(" ", 9000)+"/a", 0)
 	m.Want(0x90, 0, 1, 0, 1, 0x8f, 0x8f, 0x8f)
 	m.Send(0x33, longest, 0, 1, properties(0x08, longest, 0x09, strings.Repeat("c", 256)), []byte("x"))
-	if kinds := m.Read()[0] | m.Read()[0]; kinds != 0x40|0x32 {
+	first, second := m.Read(), m.Read()
+	if kinds := first[0] | second[0]; kinds != 0x40|0x32 {
 		t.Errorf("the longest topic gives the packets %x, expected the message and its acknowledgement", kinds)
 	}
 	for _, packet := range [][]byte{
