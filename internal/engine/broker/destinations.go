@@ -203,7 +203,8 @@ func (p *Publisher) checkReply(r *Rights, m *wire.Msg, limited bool) bool {
 	case !perm.IsControl(m.Subject): // a stream responds, too; other subscribers are responsible for their responses
 		return !limited || first.inboxes.judge(first.rightsOfSender(), reply, p.Now) != denied || !p.inboxes.responds(r, m.Subject, p.Now)
 	case first != p:
-		return first.inboxes.judge(first.rightsOfSender(), reply, p.Now) != denied
+		user := first.rightsOfSender()
+		return first.inboxes.judge(user, reply, p.Now) != denied && first.inboxes.mayFill(user, reply, p.Now)
 	case m.Header > 0 && marked(m.Body[:m.Header], settingReply, unstored) && p.inboxes.stored(r, reply, p.Now):
 		return false
 	case !limited:
@@ -216,7 +217,7 @@ func (p *Publisher) checkReply(r *Rights, m *wire.Msg, limited bool) bool {
 			p.marked = nil
 		}
 	}
-	return a != denied
+	return a != denied && p.inboxes.mayFill(r, reply, p.Now)
 }
 
 // settingReply is the name of the reply subject in a mark.

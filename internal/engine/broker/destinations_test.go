@@ -33,7 +33,12 @@ func restrictedPublisher(t testing.TB, more ...string) (*broker.Publisher, *acco
 		t.Fatal(err)
 	}
 	acc := account.New("A")
-	acc.Stored.Set(func(pattern string, _ bool) bool { return strings.HasPrefix(pattern, "inbox.stored.") })
+	acc.Stored.Set(func(pattern string, _ bool) []string {
+		if strings.HasPrefix(pattern, "inbox.stored.") {
+			return []string{"inbox.stored.>"}
+		}
+		return nil
+	})
 	p := broker.New(acc, 1)
 	p.Origin, p.MayControl = &restricted{set: set}, true
 	return p, acc

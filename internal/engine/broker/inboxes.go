@@ -32,7 +32,12 @@ func (in *inboxes) judge(r *Rights, reply []byte, now int64) access {
 	if a := in.of(r, reply, now).access; a != denied {
 		return a
 	}
-	return r.judge(&jsapi.Destination{Subject: string(reply), Use: jsapi.Delivers})
+	return r.judge(&jsapi.Destination{Subject: string(reply), Use: jsapi.Responds})
+}
+
+// mayFill is Rights.mayFill for a reply subject.
+func (in *inboxes) mayFill(r *Rights, reply []byte, now int64) bool {
+	return in.of(r, reply, now).free || r.mayFill(reply)
 }
 
 // stored is Rights.stored for a reply subject.
@@ -58,7 +63,7 @@ func (in *inboxes) of(r *Rights, subj []byte, now int64) inbox {
 		return found
 	}
 	all := string(prefix) + string(subject.Any)
-	found = inbox{access: r.judge(&jsapi.Destination{Subject: all, Use: jsapi.Delivers}), free: !r.Account.Stored.Overlap(all)}
+	found = inbox{access: r.judge(&jsapi.Destination{Subject: all, Use: jsapi.Responds}), free: !r.Account.Stored.Overlap(all)}
 	found.silent = found.free || !r.Account.Stored.Responds(all)
 	if in.known == nil {
 		in.known = map[string]inbox{}

@@ -66,7 +66,7 @@ func (r *Rights) limited() bool {
 // MayDeliver reports whether the server may send the user's responses to subj. The subject must not be reserved, and the
 // user must be allowed to publish to it, or to subscribe to it while no stream stores it.
 func (r *Rights) MayDeliver(subj []byte) bool {
-	return !jsapi.IsReserved(string(subj)) && r.judge(&jsapi.Destination{Subject: string(subj), Use: jsapi.Delivers}) != denied
+	return !jsapi.IsReserved(string(subj)) && r.judge(&jsapi.Destination{Subject: string(subj), Use: jsapi.Responds}) != denied
 }
 
 func (r *Rights) judge(d *jsapi.Destination) access {
@@ -80,7 +80,8 @@ func (r *Rights) judge(d *jsapi.Destination) access {
 		if r.mayPublish(subj) {
 			return granted
 		}
-	case r.importer == nil && strings.HasPrefix(d.Subject, "_INBOX"), r.maySendStored(subj): // a pull may name any inbox, too
+	case r.importer == nil && strings.HasPrefix(d.Subject, "_INBOX"), // a pull may name any inbox, too
+		r.maySendStored(subj) && (d.Use == jsapi.Responds || r.mayFill(subj)):
 		return granted
 	case r.mayReceive(subj, []byte(d.Queue)) && !r.stored(subj):
 		return unstored
@@ -96,6 +97,15 @@ func (r *Rights) maySendStored(subj []byte) bool {
 	}
 	all := jsapi.WholeBucket(subj)
 	return all == nil || r.mayPublish(all)
+}
+
+// mayFill reports whether the user may publish to all subjects of the streams that store subj: a consumer's message that
+// arrives there may have any of them.
+func (r *Rights) mayFill(subj []byte) bool {
+	may := func(to []byte) bool {
+		return !slices.ContainsFunc(r.Account.Stored.Beside(string(to)), func(s string) bool { return !r.mayPublishAsIs([]byte(s)) })
+	}
+	return may(subj) && r.allMapped(subj, may)
 }
 
 // mayPublish reports whether the user may publish to everything that matches pattern. Mappings apply to some of the

@@ -56,6 +56,23 @@ func TestADomainDoesNotHideADeniedBucket(t *testing.T) {
 	}
 }
 
+// TestDeliveriesIntoASharedStream: the stream would store each message under the subject that ann has given it.
+func TestDeliveriesIntoASharedStream(t *testing.T) {
+	boss, ann, s := withAnn(t, `{publish: ["$JS.API.>", "jobs.ann.>", "copy.>"], subscribe: "_INBOX.>"}`)
+	boss.must("STREAM.CREATE.JOBS", streamConfig("JOBS", `"subjects":["jobs.>"]`))
+	boss.must("STREAM.CREATE.COPY", streamConfig("COPY", `"subjects":["copy.>"]`))
+	ann.must("STREAM.CREATE.S", streamConfig("S", `"subjects":["s"]`))
+	ann.must("CONSUMER.CREATE.S.pull", `{"stream_name":"S","config":{"name":"pull"}}`)
+	ann.must("CONSUMER.CREATE.S.a", `{"stream_name":"S","config":{"name":"a","deliver_subject":"copy.x"}}`)
+	if why := ann.call("CONSUMER.CREATE.S.b", `{"stream_name":"S","config":{"name":"b","deliver_subject":"jobs.ann.x"}}`); !strings.Contains(why, "permissions violation") {
+		t.Errorf("a push consumer: %q", why)
+	}
+	raw := testkit.JoinAs(t, s, "ann")
+	raw.Send("PUB copy.y jobs.ann.ack 0\r\n\r\n") // a response is stored under the reply subject
+	raw.Send("PUB $JS.API.CONSUMER.MSG.NEXT.S.pull copy.x 0\r\n\r\nPUB $JS.API.CONSUMER.MSG.NEXT.S.pull jobs.ann.x 0\r\n\r\n")
+	raw.Want(`-ERR 'Permissions Violation for Publish with Reply of "jobs.ann.x"'`)
+}
+
 // TestAuditedRequestIsPassedOn: a proxy keeps the requester's reply subject, and the stream does not respond to it.
 func TestAuditedRequestIsPassedOn(t *testing.T) {
 	boss, _, s := withAnn(t, `{publish: "work.>", subscribe: "_INBOX.>"}`)

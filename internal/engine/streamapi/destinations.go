@@ -45,7 +45,7 @@ func explain(d *jsapi.Destination) error {
 	case d.Use == jsapi.Requests:
 		return fmt.Errorf("permissions violation: %s reads another stream; you need permission to publish to %q", d.Setting, d.Subject)
 	case d.Use == jsapi.Delivers:
-		return fmt.Errorf("permissions violation for delivery to %q; choose a subject that you may publish to, or one that you may subscribe to and no stream stores", d.Subject)
+		return fmt.Errorf("permissions violation for delivery to %q; choose a subject that you may publish or subscribe to and no stream stores, or one of a stream to all of whose subjects you may publish", d.Subject)
 	}
 	return fmt.Errorf("permissions violation: %s is %q; choose a subject that you may publish to in the stream's account", d.Setting, d.Subject)
 }
@@ -90,10 +90,13 @@ func (r *request) restorer() broker.Restorer {
 }
 
 // stores is the function behind account.StoredSubjects.
-func (s *Service) stores(pattern string, responding bool) bool {
+func (s *Service) stores(pattern string, responding bool) (subjects []string) {
 	pattern = pattern[jsapi.DomainLen(pattern):]
 	stores := func(own string) bool { return subject.Overlap(own, pattern) && strings.Trim(own, "*>.") != "" }
-	return slices.ContainsFunc(s.accountStreams().Overlapping([]string{pattern}), func(c *jsapi.StreamConfig) bool {
-		return (!responding || !c.NoAck) && slices.ContainsFunc(c.Subjects, stores)
-	})
+	for _, c := range s.accountStreams().Overlapping([]string{pattern}) {
+		if (!responding || !c.NoAck) && slices.ContainsFunc(c.Subjects, stores) {
+			subjects = append(subjects, c.Subjects...)
+		}
+	}
+	return subjects
 }

@@ -27,6 +27,7 @@ type Use uint8
 const (
 	Publishes Use = iota // for others: the user must be allowed to publish there
 	Delivers             // perhaps for the user: permission to subscribe is enough, unless a stream stores the subject
+	Responds             // like Delivers, for messages that have no subject of their own
 	Requests             // an API call: the user must be allowed to make it
 )
 
