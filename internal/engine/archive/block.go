@@ -45,6 +45,9 @@ func (f *folder) readBlock(left int64) error {
 		if err := f.in.budget.checkMessage(seq, uint64(size)); err != nil {
 			return err
 		}
+		if binary.LittleEndian.Uint64(head[4:]) == seq { // it is neither erased nor a removal
+			f.in.budget.messages += int64(length)
+		}
 		if err := f.in.fill(int(length)); err != nil {
 			return err
 		}

@@ -17,6 +17,7 @@
 // # Invariants
 //
 //   - Memory depends on the [Limits], not on the length of an archive or on the lengths that it states.
+//   - Time depends on the compressed length and on the messages, however much else an archive expands to.
 //   - A length in an archive takes up no memory before that many bytes have been read.
 //   - Reading only succeeds if it reaches the end of the archive.
 package archive

@@ -50,7 +50,7 @@ func (e endless) Read(b []byte) (int, error) {
 
 func readFolder(from io.Reader, h Handler, b *budget) error {
 	f := folder{to: h, in: reader{Reader: bufio.NewReaderSize(nil, bufferBytes), budget: b}}
-	files := tar.NewReader(endless{from})
+	files := tar.NewReader(endless{&expansion{from, b}})
 	for {
 		file, err := files.Next()
 		if errors.Is(err, io.EOF) {
@@ -72,6 +72,9 @@ func (f *folder) read(file *tar.Header) error {
 	if file.Typeflag != tar.TypeReg || !known || strings.Contains(name, "..") {
 		return damaged("it has an unknown file %.64q", name)
 	}
+	if isSparse(file) {
+		return damaged("it has a sparse file %.64q", name)
+	}
 	if name == indexFile {
 		return f.readIndex(file.Size)
 	}
@@ -87,6 +90,16 @@ func (f *folder) read(file *tar.Header) error {
 		return damaged("it has an unknown file %.64q", file.Name)
 	}
 	return f.readConsumer(name, rest, file.Size)
+}
+
+// isSparse reports whether the tar reader makes up zeros for a file. No limit would count them.
+func isSparse(file *tar.Header) bool {
+	for key := range file.PAXRecords {
+		if strings.HasPrefix(key, "GNU.sparse.") {
+			return true
+		}
+	}
+	return false
 }
 
 func (f *folder) readConsumer(name, file string, size int64) error {

@@ -24,6 +24,11 @@ const (
 	consumersRatio = 256
 	valueBytes     = 32 // for each name and value in JSON
 	positionsRatio = 16 // for the positions of the older format, which has three bytes for a message
+
+	// The older format has much that is not stored, and so counts towards no limit of the account: an index, erased
+	// messages, other files. Checksums and random bytes keep real archives far below this ratio.
+	skippedFree  = 64 << 20
+	skippedRatio = 256
 )
 
 // SizeError means that a message is larger than Limits.MessageBytes.
@@ -36,11 +41,29 @@ type budget struct {
 	Limits
 	from            io.Reader
 	received, spent int64
+
+	expanded, messages int64 // decompressed bytes of the older format, and those of messages among them
 }
 
 func (b *budget) Read(p []byte) (int, error) {
 	n, err := b.from.Read(p)
 	b.received += int64(n)
+	return n, err
+}
+
+// expansion reads a decompressed archive. It fails once the time for that is out of proportion to what has arrived and to
+// what is stored.
+type expansion struct {
+	from io.Reader
+	*budget
+}
+
+func (e *expansion) Read(p []byte) (int, error) {
+	if e.expanded-2*e.messages > skippedFree+skippedRatio*e.received { // the index repeats the subjects
+		return 0, damaged("apart from its messages, it expands to more than %d times its size", skippedRatio)
+	}
+	n, err := e.from.Read(p)
+	e.expanded += int64(n)
 	return n, err
 }
 

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"dunlin/internal/core/consumer"
+	"dunlin/internal/core/stream"
 	"dunlin/internal/proto/jsapi"
 
 	"github.com/klauspost/compress/s2"
@@ -76,6 +77,73 @@ func TestMemoryDoesNotDependOnClaims(t *testing.T) {
 		if total := after.TotalAlloc - before.TotalAlloc; total > 40<<20 {
 			t.Errorf("%s: %d bytes of archive have allocated %d MiB", c.name, len(archive), total>>20)
 		}
+	}
+}
+
+func TestTimeDoesNotDependOnClaims(t *testing.T) {
+	record := func(flag uint64) string {
+		b := binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint32(nil, 1<<16), flag|1)
+		return string(b) + strings.Repeat("\x00", 1<<16-len(b))
+	}
+	index := binary.AppendUvarint([]byte{indexMagic, 1, 0, 0, 0, 0, 0, 0}, 1<<62) // so many subjects
+	for name, archive := range map[string][]byte{
+		"unused file":     inflating(fileHead(t, "meta.sum"), "x"),
+		"erased messages": inflating(fileHead(t, "msgs/1.blk"), record(isErased)),
+		"removals":        inflating(fileHead(t, "msgs/1.blk"), record(isRemoval)),
+		"index":           inflating(append(fileHead(t, indexFile), index...), string(binary.AppendUvarint(nil, 1<<14))+strings.Repeat("\x00", 1<<14+3)),
+	} {
+		if err := Read(bytes.NewReader(archive), new(list), Limits{}); err == nil || !strings.Contains(err.Error(), "expands to more than") {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
+// TestSparseFilesAreRefused: the tar reader fills their holes with as many zeros as the header claims, without any input.
+func TestSparseFilesAreRefused(t *testing.T) {
+	index := binary.AppendUvarint([]byte{indexMagic, 1, 0, 0, 0, 0, 0, 0}, 1<<62)
+	var out bytes.Buffer
+	w := tar.NewWriter(&out)
+	records := map[string]string{"XYZ.sparse.numblocks": "1", "XYZ.sparse.map": fmt.Sprint("0,", len(index)), "XYZ.sparse.size": fmt.Sprint(claimed)}
+	if err := w.WriteHeader(&tar.Header{Name: indexFile, Size: int64(len(index)), PAXRecords: records}); err != nil {
+		t.Fatal(err)
+	}
+	_, _ = w.Write(index) // a buffer does not fail
+	_ = w.Close()
+	plain := bytes.ReplaceAll(out.Bytes(), []byte("XYZ"), []byte("GNU")) // the writer leaves such records out
+	if err := read(bytes.NewReader(plain), new(list), new(budget)); err == nil || !strings.Contains(err.Error(), "sparse file") {
+		t.Error(err)
+	}
+}
+
+// messageCounter counts messages.
+type messageCounter struct {
+	list
+	messages int
+}
+
+func (c *messageCounter) Message(*stream.Message) error {
+	c.messages++
+	return nil
+}
+
+func TestMessagesMayCompressWithoutLimit(t *testing.T) {
+	const size, count = 1 << 20, 2 * skippedFree >> 20
+	var out bytes.Buffer
+	packer := s2.NewWriter(&out, s2.WriterConcurrency(1))
+	w := tar.NewWriter(packer)
+	if err := w.WriteHeader(&tar.Header{Name: "msgs/1.blk", Size: size * count}); err != nil {
+		t.Fatal(err)
+	}
+	record := make([]byte, size)
+	binary.LittleEndian.PutUint32(record, size)
+	for seq := range uint64(count) {
+		binary.LittleEndian.PutUint64(record[4:], seq+1)
+		_, _ = w.Write(record) // a buffer does not fail
+	}
+	_, _ = w.Close(), packer.Close()
+	got := new(messageCounter)
+	if err := Read(&out, got, Limits{}); err != nil || got.messages != count {
+		t.Errorf("%d messages: %v", got.messages, err)
 	}
 }
 
