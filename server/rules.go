@@ -209,7 +209,7 @@ func (r *rules) names(account string) bool {
 // commitAccount applies everything except the imports, which require that all accounts exist.
 func (t *tenants) commitAccount(ar *accountRules) *account.Account {
 	a := t.ensure(ar.name, ar.system)
-	a.SetMappings(ar.mappings)
+	a.SetMappings(ar.mappings.Reporting(t.overlongWarning(ar.name)))
 	a.SetLimits(ar.limits)
 	a.SetRates(ar.rates)
 	a.SetTracing(ar.tracing)

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -162,6 +163,7 @@ func New(opts *Options, more ...Option) (*Server, error) {
 	s.tenants.tracer = &traces.Tracer{Info: (*systemHost)(s).ServerInfo, Client: func(a *account.Account) *local.Client {
 		return local.New(a, s.group, s.ClusterName(), rand.Uint64())
 	}}
+	s.tenants.warn = func(text string) { s.group.Go("log", func(context.Context) { s.log.Warn(text) }) }
 	s.tenants.meters = meters{env: &s.env, tenants: &s.tenants}
 	s.tenants.meters.initDistant(opts)
 	if err := s.initOperator(opts); err != nil {

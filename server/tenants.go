@@ -1,7 +1,10 @@
 package server
 
 import (
+	"fmt"
 	"sync"
+	"sync/atomic"
+	"time"
 
 	"github.com/nats-io/nkeys"
 
@@ -29,6 +32,8 @@ type tenants struct {
 	distant account.Distant
 	edges   account.Edges
 	meters  meters
+	// warn logs a warning. The caller may hold a lock.
+	warn func(text string)
 }
 
 // join sets who receives the interest of accounts. It is called before there are any.
@@ -90,6 +95,18 @@ func (t *tenants) make(name string) *account.Account {
 	}
 	t.byName[name] = a
 	return a
+}
+
+// overlongWarning returns a function that logs, at most once a minute, that a mapping of an account has made a subject
+// too long.
+func (t *tenants) overlongWarning(account string) func(subj []byte) {
+	var quietUntil atomic.Int64
+	return func(subj []byte) {
+		now, until := time.Now().UnixNano(), quietUntil.Load()
+		if now >= until && quietUntil.CompareAndSwap(until, now+int64(time.Minute)) {
+			t.warn(fmt.Sprintf("Dropping messages on %.64q in account %q: a mapping makes the subject longer than 16 KiB; shorten the subject or the mapping's destination", subj, account))
+		}
+	}
 }
 
 // foreignMax limits how many accounts only other servers have named.

@@ -14,6 +14,8 @@ type Table struct {
 	wild  *node // nil without wildcard sources
 	rules []*entry
 	from  []string
+
+	tooLong func(subj []byte) // see Reporting
 }
 
 // entry is one compiled rule.
@@ -54,7 +56,7 @@ func (e *RuleError) Unwrap() error { return e.Err }
 // Compile checks and compiles rules. Of two rules with the same source, the later one counts. The error joins one
 // *RuleError for each invalid rule.
 func Compile(rules []Rule) (*Table, error) {
-	t := &Table{exact: map[string]*entry{}}
+	t := &Table{exact: map[string]*entry{}, tooLong: func([]byte) {}}
 	var wrong []error
 	for i := range rules {
 		r := &rules[i]
@@ -101,6 +103,16 @@ func newEntry(r *Rule) (*entry, error) {
 		e.listed = e.listed || d.Subject == r.Source
 	}
 	return e, nil
+}
+
+// Reporting returns the same rules in a table whose Map calls tooLong with each subject that they make too long.
+func (t *Table) Reporting(tooLong func(subj []byte)) *Table {
+	if t == nil {
+		return nil
+	}
+	out := *t
+	out.tooLong = tooLong
+	return &out
 }
 
 // Sources are the source subjects of the rules. A source with several rules appears several times.
@@ -150,6 +162,7 @@ func (t *Table) Map(dst, subj []byte, rnd uint64, cluster string) (out []byte, m
 		if draw < d.below {
 			if out = d.to.apply(dst, subj, rnd); len(out)-len(dst) > subject.LenMax {
 				out = out[:len(dst)]
+				t.tooLong(subj)
 			}
 			return out, true
 		}
