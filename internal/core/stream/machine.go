@@ -31,18 +31,12 @@ type Result struct {
 	Err       *jsapi.Error // why it was refused
 }
 
-// Republish is a stored message that is also published to another subject.
-type Republish struct {
-	To      []byte
-	Message Message
-	Last    uint64 // the previous sequence on its subject, 0 if none
-}
-
 // Outcome is the outcome of a command. It is valid until the next Apply.
 type Outcome struct {
-	Results   []Result // one for each message or batch, otherwise one
-	Republish []Republish
-	Expired   bool // time limits or schedules were due first, and may have removed messages
+	Results []Result // one for each message or batch, otherwise one
+	Expired bool     // time limits or schedules were due first, and may have removed messages
+
+	republishing republishing
 }
 
 // Machine executes a stream's commands on its store.
@@ -64,13 +58,12 @@ type Machine struct {
 	aged      uint64 // remaining messages below it do not age
 	most      uint64 // bytes that the stream may have while one command runs
 
-	ahead   uint64   // messages before the next one that are not stored yet
-	batch   *checked // the messages being checked and stored together
-	passed  checked  // the memory of batch
-	fields  fields
-	subject []byte // after the transform
-	scratch []byte
-	out     Outcome
+	ahead    uint64   // messages before the next one that are not stored yet
+	batch    *checked // the messages being checked and stored together
+	passed   checked  // the memory of batch
+	fields   fields
+	renaming renaming
+	out      Outcome
 }
 
 // New returns the machine of a new stream, whose first command has to be a KindSettings.
@@ -93,8 +86,8 @@ func (m *Machine) Apply(command []byte) (*Outcome, error) {
 	}
 	m.now = max(m.now, int64(binary.LittleEndian.Uint64(command[2:])))
 	m.time = m.now
-	m.out.Results, m.out.Republish = m.out.Results[:0], m.out.Republish[:0]
-	m.scratch, m.out.Expired = m.scratch[:0], false
+	m.out.Results, m.out.Expired = m.out.Results[:0], false
+	m.out.republishing.reset()
 	if err := m.expire(); err != nil {
 		return nil, err
 	}

@@ -7,7 +7,6 @@ import (
 
 	"dunlin/internal/base/packed"
 	"dunlin/internal/proto/jsapi"
-	"dunlin/internal/proto/subject"
 )
 
 const headerMax = 1<<16 - 1
@@ -82,8 +81,9 @@ func (m *Machine) keep(f *fields, subject, header, body []byte) (Result, error) 
 // renamed is a subject after the stream's transform.
 func (m *Machine) renamed(subject []byte) []byte {
 	if m.transform != nil {
-		if to, ok := m.transform.Apply(m.subject[:0], subject, m.store.Last()+1+m.ahead); ok {
-			m.subject = to
+		rnd := m.store.Last() + 1 + m.ahead
+		if to, ok := m.transform.Apply(m.renaming.to[:0], subject, rnd); ok {
+			m.renaming = renaming{subject, to, rnd}
 			return to
 		}
 	}
@@ -364,24 +364,4 @@ func (m *Machine) full(subject, header, body []byte) (*jsapi.Error, error) {
 		return errMaxBytes, nil
 	}
 	return nil, nil
-}
-
-// republishBytesMax limits the subjects that one command republishes: transforms can make them a thousand times longer
-// than what was published. So much at once is more than a subscriber may have pending by default.
-const republishBytesMax = 64 << 20
-
-// addRepublish passes a stored message to the caller, which publishes it. The subject is copied, since it may be in the
-// machine's own buffer.
-func (m *Machine) addRepublish(msg Message, last uint64) {
-	from := len(m.scratch)
-	if from > republishBytesMax {
-		return
-	}
-	to, ok := m.republish.Apply(m.scratch, msg.Subject, msg.Seq)
-	if !ok || len(to)-from > subject.LenMax {
-		return
-	}
-	m.scratch = append(to, msg.Subject...)
-	msg.Subject = m.scratch[len(to):]
-	m.out.Republish = append(m.out.Republish, Republish{To: m.scratch[from:len(to)], Message: msg, Last: last})
 }

@@ -1,6 +1,7 @@
 package stream_test
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -29,23 +30,8 @@ func TestTransformsThatLengthenSubjects(t *testing.T) {
 			t.Errorf("a long subject gets %+v", r)
 		}
 	}
-	if out.Results[2].Seq != 1 || len(store.Msgs) != 1 || len(out.Republish) != 0 {
-		t.Errorf("%+v; %d messages are stored, and %d republished", out.Results[2], len(store.Msgs), len(out.Republish))
-	}
-}
-
-func TestRepublishedSubjectsAreBounded(t *testing.T) {
-	m, store := newMachine(t, jsapi.StreamConfig{Name: "S", MaxMsgSize: -1, Republish: &jsapi.Republish{Source: "a", Destination: strings.Repeat("s", subject.LenMax-1)}})
-	const published, fitting = 5000, 64<<20/subject.LenMax + 1
-	command := stream.Begin(nil, stream.KindAppend, 2)
-	for range published {
-		command = stream.AddMessage(command, []byte("a"), nil, nil)
-	}
-	out, err := m.Apply(command)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if len(store.Msgs) != published || len(out.Republish) != fitting {
-		t.Errorf("%d messages are stored, and %d republished", len(store.Msgs), len(out.Republish))
+	again := slices.Collect(out.Republished)
+	if out.Results[2].Seq != 1 || len(store.Msgs) != 1 || len(again) != 1 || len(again[0].To) != 0 {
+		t.Errorf("%+v; %d messages are stored, and %d republished", out.Results[2], len(store.Msgs), len(again))
 	}
 }

@@ -91,7 +91,7 @@ func (s *script) apply(t *testing.T, command []byte) (text string) {
 			text += "ok\n"
 		}
 	}
-	for _, r := range out.Republish {
+	for r := range out.Republished {
 		text += fmt.Sprintf("  to %s: %s of %d, last %d\n", r.To, r.Message.Subject, r.Message.Seq, r.Last)
 	}
 	return text

@@ -1,7 +1,9 @@
 package partition
 
 import (
+	"fmt"
 	"sync/atomic"
+	"time"
 
 	"dunlin/internal/core/consumer"
 	"dunlin/internal/engine/broker"
@@ -19,6 +21,7 @@ type outbox struct {
 	replies jsapi.Replies
 	scratch []byte
 	tail    []byte
+	quiet   int64 // until when warnOfSubject does not log
 }
 
 func (out *outbox) status(to []byte, st *consumer.Status) {
@@ -63,6 +66,14 @@ func (out *outbox) refuse(reply []byte, err *jsapi.Error) {
 	out.refused.Add(1)
 	if !out.p.Assignment().Config.NoAck { // otherwise the reply subject waits for another subscriber's answer
 		out.send(reply, nil, nil, jsapi.Encode(&jsapi.PubAckResponse{Error: err, PubAck: &jsapi.PubAck{Stream: out.p.Name}}))
+	}
+}
+
+// warnOfSubject logs at most once a minute. format takes the stream, the account and seq.
+func (out *outbox) warnOfSubject(format string, seq uint64) {
+	if p := out.p; p.now() >= out.quiet {
+		out.quiet = p.now() + int64(time.Minute)
+		p.env.Log.Warn(fmt.Sprintf(format, p.Name, p.Tenant.Account.Name, seq))
 	}
 }
 

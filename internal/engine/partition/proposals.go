@@ -9,7 +9,6 @@ import (
 	"dunlin/internal/engine/consensus"
 	"dunlin/internal/engine/journal"
 	"dunlin/internal/proto/jsapi"
-	"dunlin/internal/proto/subject"
 	"dunlin/internal/proto/wire"
 )
 
@@ -229,20 +228,12 @@ func (l *leader) acknowledge(b *batch, out *stream.Outcome) {
 
 // republish publishes stored messages again, as configured.
 func (l *leader) republish(out *stream.Outcome) {
-	for i := range out.Republish {
-		r := &out.Republish[i]
-		h := wire.OpenHeader(l.p.out.scratch[:0], r.Message.Header, nil)
-		h = appendField(h, jsapi.HdrStream, l.p.Name)
-		h = appendField(h, jsapi.HdrSubject, subject.Escape(r.Message.Subject))
-		h = appendField(h, jsapi.HdrSeq, strconv.FormatUint(r.Message.Seq, 10))
-		h = appendField(h, jsapi.HdrTimeStamp, time.Unix(0, r.Message.Time).UTC().Format(time.RFC3339Nano))
-		h = appendField(h, jsapi.HdrLastSeq, strconv.FormatUint(r.Last, 10))
-		body := r.Message.Body
-		if l.replica.Machine.Config().Republish.HeadersOnly {
-			h = appendField(h, jsapi.HdrMsgSize, strconv.Itoa(len(body)))
-			body = nil
+	for r := range out.Republished {
+		if len(r.To) == 0 {
+			l.p.out.warnOfSubject("Stream %q of account %q has stored message %d, but not republished it: its subject would be empty or longer than 16 KiB; check the destination of republish", r.Message.Seq)
+			continue
 		}
-		l.p.out.scratch = append(h, "\r\n"...)
-		l.p.out.send(r.To, nil, l.p.out.scratch, body)
+		l.p.out.scratch = r.AppendHeader(l.p.out.scratch[:0], l.p.Name)
+		l.p.out.send(r.To, nil, l.p.out.scratch, r.Body())
 	}
 }

@@ -110,7 +110,7 @@ func (r *Replica) play(t *testing.T, log [][]byte) string {
 	for _, done := range out.Results {
 		text += fmt.Sprintf("%d %v %d %s %v\n", done.Seq, done.Duplicate, done.Purged, done.Value, done.Err)
 	}
-	for _, sent := range out.Republish {
+	for sent := range out.Republished {
 		text += fmt.Sprintf("%s %d %d %q\n", sent.To, sent.Message.Seq, sent.Last, sent.Message.Body)
 	}
 	return text
