@@ -10,6 +10,8 @@ import (
 	"dunlin/internal/engine/journal"
 	"dunlin/internal/engine/replica"
 	"dunlin/internal/proto/jsapi"
+	"dunlin/internal/proto/routewire"
+	"dunlin/internal/proto/subject"
 	"dunlin/internal/proto/wire"
 )
 
@@ -224,6 +226,10 @@ func (o *outlet) Deliver(to string, seq uint64, d jsapi.Delivery, pin string) bo
 	var m wire.Msg
 	p.out.tail = m.Compose(p.out.tail, msg.Subject, p.out.replies.Subject(o.prefix, &d), header, body)
 	m.Copied = true
+	if len(target)+len(m.Subject) > routewire.DeliveryMax && len(hit.Plain) == 0 { // the consumer would never get past it
+		m.Subject = subject.Shorten(m.Subject)
+		p.out.warnOfSubject("Stream %q of account %q delivers message %d with a shortened subject, because it is too long to pass between servers", seq)
+	}
 	return p.out.pub.PublishTo(target, &m, hit) > 0
 }
 

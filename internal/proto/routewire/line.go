@@ -9,6 +9,10 @@ import (
 // max_control_line close the connection after a longer one, and no server announces that it would accept more.
 const LineMax = 64 << 10
 
+// DeliveryMax is how long the deliver subject and the subject of a consumer's message may be together. The rest of the
+// line is for its reply subject, and for the names and prefixes that servers add.
+const DeliveryMax = LineMax - 4<<10
+
 // lineFixedMax covers the verb, spaces, markers and numbers of any line.
 const lineFixedMax = 64
 

@@ -5,7 +5,7 @@
 // Does not own: which subscriptions match (core/sublist), who may use a subject (core/perm), mappings
 // (core/mapping).
 //
-// Concurrency: pure functions. Invariants: only Intersect and Escape allocate, and no input causes a panic.
+// Concurrency: pure functions. Invariants: only Intersect, Escape and Shorten allocate, and no input causes a panic.
 //
 // Source: https://docs.nats.io/nats-concepts/subjects. Cases that the rules leave open follow recordings of nats-server
 // 2.15.2.

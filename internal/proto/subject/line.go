@@ -1,5 +1,10 @@
 package subject
 
+import (
+	"crypto/sha256"
+	"encoding/hex"
+)
+
 // LenMax is the longest subject, filter, reply subject or queue name that a server accepts, in bytes. Servers close a
 // connection between them when a line exceeds 64 KiB, and one line may have a subject, a reply subject and a queue name,
 // next to the names and prefixes that servers add.
@@ -61,4 +66,16 @@ func Escape(s []byte) []byte {
 		}
 	}
 	return out
+}
+
+// Shorten returns s if it has at most LenMax bytes. Otherwise it replaces the end by "~" and a hash, so that different
+// subjects stay different.
+func Shorten(s []byte) []byte {
+	const hashBytes = 16
+	const kept = LenMax - len("~") - 2*hashBytes
+	if len(s) <= LenMax {
+		return s
+	}
+	sum := sha256.Sum256(s)
+	return hex.AppendEncode(append(s[:kept:kept], '~'), sum[:hashBytes])
 }

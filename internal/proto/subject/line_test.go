@@ -39,3 +39,15 @@ func TestEveryCheckHasTheSameLimit(t *testing.T) {
 		}
 	}
 }
+
+func TestShorten(t *testing.T) {
+	longest := strings.Repeat("s.", LenMax/2-1) + "ss"
+	if got := Shorten([]byte(longest)); string(got) != longest {
+		t.Errorf("the longest subject becomes one of %d bytes", len(got))
+	}
+	long := []byte(longest + "a")
+	a, b := Shorten(long), Shorten([]byte(longest+"b"))
+	if !ValidLiteral(a) || string(a) == string(b) || string(long) != longest+"a" {
+		t.Errorf("the subjects end in %q and %q", a[len(a)-40:], b[len(b)-40:])
+	}
+}
