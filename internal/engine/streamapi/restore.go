@@ -269,6 +269,9 @@ func (job *restoreJob) Message(m *stream.Message) error {
 	if escaped := subject.Escape(m.Subject); len(escaped) != len(m.Subject) {
 		m.Subject = escaped
 		job.escaped++
+		if len(escaped) > stream.SubjectMax {
+			m.Subject = subject.Shorten(escaped)
+		}
 	}
 	_, held := job.to.Store.Held()
 	if job.room.grow(held, job.to.Store.Size(len(m.Subject), len(m.Header), len(m.Body))) {

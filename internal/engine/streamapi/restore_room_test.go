@@ -137,6 +137,17 @@ func TestRestoreEscapesSubjects(t *testing.T) {
 	})
 }
 
+func TestRestoreShortensWhatEscapesMakeTooLong(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := startLimited(t)
+		defer w.Stop()
+		content := archiveOf(t, nil, stream.Message{Seq: 1, Subject: bytes.Repeat([]byte(" "), 30_000)}, stream.Message{Seq: 2, Subject: []byte("S")})
+		if answer := restoreArchive(w, inMemory, content); !strings.Contains(answer, `"messages":2,`) {
+			t.Errorf("%.300s", answer)
+		}
+	})
+}
+
 // TestPositionsAtTheEndOfSequences: a consumer that a client or an archive puts there has nothing left to deliver.
 func TestPositionsAtTheEndOfSequences(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
