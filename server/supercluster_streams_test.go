@@ -74,13 +74,14 @@ func answersOnce(t *testing.T, s *testkit.Server, calls ...string) {
 	t.Helper()
 	nc := testkit.Must[*nats.Conn](t)(nats.Connect(s.ClientURL()))
 	defer nc.Close()
-	sub := testkit.Must[*nats.Subscription](t)(nc.SubscribeSync("answers.*"))
+	inbox := nats.NewInbox() + "." // for a while, replies to a subject that another cluster has used go there
+	sub := testkit.Must[*nats.Subscription](t)(nc.SubscribeSync(inbox + "*"))
 	for range 2 {
 		for _, call := range calls {
-			if err := nc.PublishRequest("$JS.API."+call, "answers."+strings.ReplaceAll(call, ".", "-"), nil); err != nil {
+			if err := nc.PublishRequest("$JS.API."+call, inbox+strings.ReplaceAll(call, ".", "-"), nil); err != nil {
 				t.Fatal(err)
 			}
-			if m, err := sub.NextMsg(testkit.Patience); err != nil || m.Subject != "answers."+strings.ReplaceAll(call, ".", "-") {
+			if m, err := sub.NextMsg(testkit.Patience); err != nil || m.Subject != inbox+strings.ReplaceAll(call, ".", "-") {
 				t.Fatalf("%s is asked for %s: %v, %v", s.Name(), call, m, err)
 			}
 		}
