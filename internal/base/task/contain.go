@@ -5,7 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"runtime"
 	"runtime/debug"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -69,7 +71,7 @@ func (g *Group) Contain(scope Scope, name func() string, fn func()) (err error) 
 	returned := false
 	defer func() {
 		if !returned {
-			err = g.recovered(recover(), scope, name)
+			err = g.recovered(recover(), "", scope, name)
 		}
 	}()
 	fn()
@@ -77,12 +79,27 @@ func (g *Group) Contain(scope Scope, name func() string, fn func()) (err error) 
 	return nil
 }
 
+// Recovered is Contain for a function in which many goroutines wait, and where more frames would double their stacks. That
+// function defers a literal which passes on the result of recover. The result is false if there was no panic.
+//
+//go:noinline
+func (g *Group) Recovered(value any, scope Scope, name func() string) bool {
+	if value == nil {
+		return false
+	}
+	var caller [1]uintptr
+	runtime.Callers(2, caller[:])
+	literal, _ := runtime.CallersFrames(caller[:]).Next()
+	deferrer, _, _ := strings.Cut(literal.Function, ".func")
+	return g.recovered(value, deferrer, scope, name) != nil
+}
+
 // recovered decides about a panic while its frames are still on the stack.
-func (g *Group) recovered(value any, scope Scope, name func() string) error {
+func (g *Group) recovered(value any, last string, scope Scope, name func() string) error {
 	if value == nil { // runtime.Goexit
 		return nil
 	}
-	frames := interrupted()
+	frames := interrupted(last)
 	if holder := firstExclusive(frames); holder != "" {
 		crash(value, "it cannot be contained, because "+holder+" may have left shared state inconsistent")
 	}

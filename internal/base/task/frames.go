@@ -15,9 +15,9 @@ import (
 //go:embed exclusive.txt
 var exclusive string
 
-// interrupted returns the calls from the current panic up to the nearest Contain, innermost first. Their files are
-// relative to the root of this module if they belong to it.
-func interrupted() (list []runtime.Frame) {
+// interrupted returns the calls from the current panic up to the nearest Contain or, if that is nearer, to the function
+// last. They are innermost first. Their files are relative to the root of this module if they belong to it.
+func interrupted(last string) (list []runtime.Frame) {
 	callers := make([]uintptr, 64)
 	n := runtime.Callers(1, callers)
 	for ; n == len(callers); n = runtime.Callers(1, callers) {
@@ -34,7 +34,9 @@ func interrupted() (list []runtime.Frame) {
 		}
 		if panicking {
 			f.File = strings.TrimPrefix(f.File, root)
-			list = append(list, f)
+			if list = append(list, f); f.Function == last {
+				break
+			}
 		}
 		panicking = panicking || f.Function == "runtime.gopanic"
 	}

@@ -123,16 +123,7 @@ func (c *Client) Run(context.Context) {
 		growOther()
 	}
 	c.debug("Client connection created")
-	var first []byte
-	greeted := false
-	contain(c, func() {
-		if c.speaks != nil {
-			greeted = c.greetOther()
-		} else {
-			first, greeted = c.greet()
-		}
-	})
-	if greeted {
+	if first, ok := c.greet(); ok {
 		c.read(first)
 		return
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"dunlin/internal/base/proxyproto"
+	"dunlin/internal/base/task"
 	"dunlin/internal/base/tlsconf"
 	"dunlin/internal/engine/authn"
 	"dunlin/internal/peer/conn"
@@ -26,6 +27,15 @@ const proxyWait = 5 * time.Second
 // greet handles everything before the protocol: INFO, the PROXY header, TLS. It returns bytes that it has read but not
 // used.
 func (c *Client) greet() (first []byte, ok bool) {
+	defer func() {
+		if c.group.Recovered(recover(), task.Connection, c.Label) {
+			ok = false
+			c.conn.Close(sysapi.InternalError)
+		}
+	}()
+	if c.speaks != nil {
+		return nil, c.greetOther()
+	}
 	cfg := c.cfg
 	if cfg.Auth.NeedsNonce() {
 		c.nonce = authn.NewNonce()

@@ -177,31 +177,29 @@ func (c *Conn) rests(in *inbound, err error) (leave, goOn bool) {
 // was read before.
 func (c *Conn) ReadLoop(r Reader, first []byte) (err error) {
 	in := &inbound{}
-	panicked := c.group.Contain(task.Connection, r.Label, func() { err = in.readAll(c, r, first) })
-	in.left()
-	if panicked != nil { // the buffers do not return to the pool: something may still refer to them
-		c.Close(sysapi.InternalError)
-		r.Abandon()
-		return nil
-	}
-	bufpool.Put(in.buf)
-	if c.unpacker != nil {
-		bufpool.Put(c.unpacker.in.buf)
-	}
-	if c.frames != nil && err != ErrResting {
-		c.frames.in.Close()
-	}
-	return err
-}
-
-// readAll is ReadLoop without its cleanup. Nothing here is deferred: after a panic, r must not be called again.
-func (in *inbound) readAll(c *Conn, r Consumer, first []byte) error {
+	defer func() { // after a panic, r must not be given anything else
+		panicked := c.group.Recovered(recover(), task.Connection, r.Label)
+		in.left()
+		if panicked { // the buffers do not return to the pool: something may still refer to them
+			c.Close(sysapi.InternalError)
+			r.Abandon()
+			err = nil
+			return
+		}
+		bufpool.Put(in.buf)
+		if c.unpacker != nil {
+			bufpool.Put(c.unpacker.in.buf)
+		}
+		if c.frames != nil && err != ErrResting {
+			c.frames.in.Close()
+		}
+	}()
 	if len(first) > 0 {
 		in.fit(len(first), 0)
 		in.buf = append(in.buf, first...)
 	}
 	if c.unpacker == nil {
-		err := c.read(r, in)
+		err = c.read(r, in)
 		in.endBatch(r)
 		if c.unpacker == nil || err != nil {
 			return err
@@ -209,7 +207,7 @@ func (in *inbound) readAll(c *Conn, r Consumer, first []byte) error {
 	}
 	u := c.unpacker
 	u.to = r
-	err := c.read(u, in)
+	err = c.read(u, in)
 	if err == nil {
 		err = u.err
 	}
