@@ -93,7 +93,11 @@ func TestSubjectsSeenOnce(t *testing.T) {
 	for _, subj := range inboxes(0, 20000) { // the cache grows as much as these can make it grow
 		cache.Lookup(&table, subj)
 	}
-	known := []string{"known.a", "known.b", "known.c"}
+	known := map[uint64]string{} // by slot, so that they do not displace each other; the hash has a random seed
+	for i := 0; len(known) < 3; i++ {
+		subj := fmt.Sprint("known.", i)
+		known[sublist.Hash([]byte(subj))%8] = subj
+	}
 	for _, subj := range known {
 		learn(t, &cache, &table, subj)
 		cache.Lookup(&table, []byte(subj)).Verdict = 7
