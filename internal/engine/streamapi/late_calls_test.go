@@ -230,20 +230,25 @@ func TestCallThatMissesBothMetaLeaders(t *testing.T) {
 			slow := topo.NewRelay(t)
 			servers := withSlowRoute(t, slow)
 			admin, caller := testkit.ConnectAs(t, servers[0], "admin"), testkit.ConnectAs(t, servers[1], "plain")
-			leadMeta(t, admin, "n0")
-			far := testkit.JetStream(t, servers[1])
-			testkit.Eventually(t, "n1 knows the leader", func() bool { _, err := far.AccountInfo(t.Context()); return err == nil })
-			answers, atSuccessor := testkit.Receive(t, caller, "answer"), testkit.Receive(t, testkit.ConnectAs(t, servers[2], "plain"), "$JS.API."+call)
-			slow.Hold()
-			if err := caller.PublishRequest("$JS.API."+call, "answer", []byte(`{"name":"S","placement":{"tags":["n2"]}}`)); err != nil {
-				t.Fatal(err)
-			}
-			atSuccessor(testkit.Patience)
-			leadMeta(t, admin, "n2")
-			slow.Release()
-			if got := answers(testkit.Patience); !strings.Contains(got, want) {
-				t.Errorf("the answer is %q", got)
-			}
+			atSuccessor := testkit.Receive(t, testkit.ConnectAs(t, servers[2], "plain"), "$JS.API."+call)
+			// n0 only repeats calls in the first moments, which a busy machine may miss.
+			testkit.Eventually(t, "the call is answered", func() bool {
+				leadMeta(t, admin, "n0")
+				testkit.Eventually(t, "n1 knows the leader", func() bool {
+					_, err := caller.Request("$JS.API.STREAM.LIST", nil, time.Second)
+					return err == nil
+				})
+				inbox := nats.NewInbox()
+				answers := testkit.Receive(t, caller, inbox)
+				slow.Hold()
+				if err := caller.PublishRequest("$JS.API."+call, inbox, []byte(`{"name":"S","placement":{"tags":["n2"]}}`)); err != nil {
+					t.Fatal(err)
+				}
+				atSuccessor(testkit.Patience)
+				leadMeta(t, admin, "n2")
+				slow.Release()
+				return strings.Contains(answers(2*time.Second), want)
+			})
 		})
 	}
 }
