@@ -6,9 +6,15 @@ import (
 	"dunlin/internal/proto/jsapi"
 )
 
+// Undelivered reports that neither this leader nor an earlier one can have delivered a message. Its acknowledgement is
+// meant for a deleted consumer of the same name, or comes from before a reset.
+func (d *Dispatch) Undelivered(seq uint64) bool {
+	return seq > d.seen || seq > d.delivered.Stream && !d.inherited
+}
+
 // Ack handles a client's acknowledgement of a message. After +NXT, the caller passes the request that follows to Pull.
 func (d *Dispatch) Ack(now int64, of jsapi.Delivery, ack jsapi.Ack, out Outlet) {
-	if ack.Kind == jsapi.NoAck || of.StreamSeq > d.seen {
+	if ack.Kind == jsapi.NoAck || d.Undelivered(of.StreamSeq) {
 		return
 	}
 	d.usedAt = now
@@ -60,7 +66,7 @@ func (d *Dispatch) Ack(now int64, of jsapi.Delivery, ack jsapi.Ack, out Outlet) 
 
 // early handles acknowledgements of messages that the previous leader delivered without having recorded it in the log.
 func (d *Dispatch) early(seq uint64, kind jsapi.AckKind) {
-	if kind == jsapi.AckAgain || kind == jsapi.AckProgress || !d.inherited {
+	if kind == jsapi.AckAgain || kind == jsapi.AckProgress {
 		return
 	}
 	r := ranges{{seq, seq}}

@@ -160,12 +160,13 @@ func (l *leader) handleInput(now int64, m *consumerInput) {
 		l.pull(now, c, text(m.reply), text(m.body))
 	case ackInput:
 		ack := jsapi.ParseAck(text(m.body))
+		ignored := (ack.Kind == jsapi.AckDone || ack.Kind == jsapi.AckTerm) && c.dispatch.Undelivered(m.of.StreamSeq)
 		c.dispatch.Ack(now, m.of, ack, out)
 		if reply := text(m.reply); ack.Kind == jsapi.AckNext {
 			if len(reply) > 0 {
 				l.pull(now, c, reply, ack.Rest)
 			}
-		} else if len(reply) > 0 && len(l.confirms) < inputBytesMax { // without an answer, the client asks again
+		} else if len(reply) > 0 && !ignored && len(l.confirms) < inputBytesMax { // without an answer, the client asks again
 			l.confirms = append(binary.AppendUvarint(l.confirms, uint64(len(reply))), reply...)
 		}
 		l.markChanged(c)

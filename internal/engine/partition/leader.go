@@ -77,7 +77,10 @@ func (p *Partition) becomeLeader(term uint64) {
 			l.startConsumer(now, c)
 		}
 	}
-	p.replica.Consumers.Made = l.startConsumer
+	p.replica.Consumers.Made = func(now int64, c *replica.Consumer) {
+		l.startConsumer(now, c)
+		c.Led.Reset(now) // no earlier leader has delivered for it
+	}
 	p.replica.Consumers.Aged = l.deadLetterExpired
 	l.subscribeAPI()
 }
