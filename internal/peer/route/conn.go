@@ -52,6 +52,7 @@ type Conn struct {
 	revised   atomic.Bool // the permissions have changed
 	heardAll  atomic.Bool // on an account's own connection: all interest of the other server has arrived
 	mode      atomic.Pointer[string]
+	firstMode string            // the configured mode when the connection began
 	leaving   map[string]uint32 // accounts that this pool connection stops carrying, each with the PONG that confirms it; under Peer.mu
 
 	*traffic            // nil until the other server has logged in
@@ -87,6 +88,7 @@ func New(nc net.Conn, id uint64, dial *mesh.Dial, at *url.URL, host Host, group 
 // Run serves the route until the connection ends. It is the reader.
 func (c *Conn) Run(context.Context) {
 	c.cfg = c.config.Load()
+	c.firstMode = c.cfg.Compression
 	if c.greet() {
 		c.Serve(c)
 	}

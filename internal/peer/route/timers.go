@@ -50,7 +50,7 @@ func (c *Conn) Fence(f sublist.Fence, account string) sublist.Fence {
 }
 
 // Outdated reports whether the compression mode was changed after the handshake began.
-func (c *Conn) Outdated() bool { return c.cfg.Compression != c.config.Load().Compression }
+func (c *Conn) Outdated() bool { return c.firstMode != c.config.Load().Compression }
 
 // Recompress applies a changed compression mode. It reports whether that requires a new connection, on which the two
 // sides negotiate again.
