@@ -46,6 +46,8 @@ type Client struct {
 	// SUB, with the queue group and the id, and for each PUB, with the reply subject and the size.
 	NoEcho bool
 	Trace  func(op, subj, more string, last int, m *wire.Msg)
+	// Unmapped exempts its messages from the account's mappings. Set it before the first one.
+	Unmapped bool
 
 	account *account.Account
 	group   *task.Group
@@ -322,7 +324,11 @@ func (c *Client) send(subj, reply string, header, payload []byte, control bool) 
 	if c.Trace != nil {
 		c.Trace("PUB", subj, reply, len(m.Body), &m)
 	}
-	if _, wanted := c.pub.Remap(&m, c.pub.Cluster); wanted {
+	wanted := true
+	if !c.Unmapped {
+		_, wanted = c.pub.Remap(&m, c.pub.Cluster)
+	}
+	if wanted {
 		c.pub.Publish(&m, c.pub.Lookup(m.Subject), false)
 	}
 	if cap(c.tail) > tailKept {

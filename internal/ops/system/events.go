@@ -99,6 +99,7 @@ func (o *others) client(s *System, acc *account.Account) *local.Client {
 	c := o.by[acc]
 	if c == nil {
 		c = local.New(acc, s.Group, s.Host.ServerInfo().Cluster, rand.Uint64())
+		c.Unmapped = true
 		if o.by == nil {
 			o.by = make(map[*account.Account]*local.Client)
 		}
