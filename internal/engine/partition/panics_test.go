@@ -240,9 +240,11 @@ func TestOtherReplicasContinueAfterAPanic(t *testing.T) {
 		f.Expect("$JS.API.STREAM.CREATE.S", `{"name":"S","subjects":["s"],"num_replicas":3}`, `"did_create":true`)
 		makeLeader(f, 1)
 		d.armed.Store(true)
-		f.Request("s", poison)
+		first := f.All()[1]
+		first.Ask("s", poison)
+		first.Until("there is a panic", func() bool { return first.Tasks.Panics()["stream"] > 0 })
+		wantStopped(t, first, true) // later, it is online from each reopening until the command arrives again
 		time.Sleep(3 * time.Second)
-		wantStopped(t, f.All()[1], true)
 		f.Expect("s", "meanwhile", `"seq":2`)
 		time.Sleep(10 * time.Minute)
 		if n := f.All()[1].Tasks.Panics()["stream"]; n > 15 {
