@@ -56,7 +56,7 @@ func (e *entrance) bindRequester(m *wire.Msg) {
 	if info == nil {
 		info = (&outlet{c}).RequestInfo(nil, broker.Brief, "")
 	}
-	header = wire.OpenHeader(nil, header, isRequesterField)
+	header = wire.OpenHeader(nil, header, broker.IsRequesterField)
 	header = append(append(append(header, broker.RequestInfo+": "...), info...), "\r\n\r\n"...)
 	m.Compose(nil, m.Subject, m.Reply, header, m.Body[m.Header:])
 	m.Copied = true
@@ -68,7 +68,7 @@ func claimedRequester(header []byte) (claim []byte, found bool) {
 		return nil, false // much faster than a look at each line
 	}
 	for line := range bytes.Lines(header) {
-		if isRequesterField(line) {
+		if broker.IsRequesterField(line) {
 			_, claim, _ = bytes.Cut(line, []byte(":"))
 			return claim, true
 		}
@@ -87,16 +87,6 @@ func hasQU(text []byte, q byte) bool {
 			return true
 		}
 	}
-}
-
-// isRequesterField reports whether a client might take a line of a header for broker.RequestInfo. Some clients ignore
-// case and surrounding spaces.
-func isRequesterField(line []byte) bool {
-	const name = broker.RequestInfo
-	for len(line) > 0 && line[0] <= ' ' {
-		line = line[1:]
-	}
-	return len(line) > len(name) && bytes.EqualFold(line[:len(name)], []byte(name)) && bytes.HasPrefix(bytes.TrimSpace(line[len(name):]), []byte(":"))
 }
 
 // withAccount returns the description of a requester with account as the only account in it, or nil if claim is not a
