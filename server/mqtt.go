@@ -91,6 +91,7 @@ func (p *mqttPort) listen(opts *Options) error {
 	o := &opts.MQTT
 	service := mqtt.NewService(p.group, p.log, routewire.Hash(p.id), mqtt.Options{
 		Replicas: o.Replicas, SessionExpiry: o.SessionExpiry, Version: "dunlin version " + version.Dunlin, Start: p.start, Last: p.streams.lastSequence,
+		OlderServers: p.streams.hasPeerWithoutOwners,
 	})
 	p.service.Store(service)
 	if e := p.streams.engine.Load(); e != nil {

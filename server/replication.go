@@ -58,6 +58,12 @@ func (s *streams) members(o *Options) *jetstream.Members {
 	}
 }
 
+// hasPeerWithoutOwners reports whether another server with streams runs a version whose MQTT sessions have no owners.
+func (s *streams) hasPeerWithoutOwners() bool {
+	n := s.net.Load()
+	return n != nil && slices.ContainsFunc(n.Peers(), func(h replication.Hello) bool { return !h.Owners })
+}
+
 func (s *streams) fenceGateways() sublist.Fence {
 	if s.gateways == nil {
 		return nil
@@ -114,7 +120,7 @@ func (s *streams) replicate(e *jetstream.Engine) {
 		p := e.Self()
 		h.Meta, h.Level, h.Free, h.FreeMemory, h.Streams = uint64(p.Meta), p.Version, p.Free, p.FreeMemory, p.Streams
 		h.Capacity, h.MemoryCapacity, h.Unfit, h.WriteTime = p.Capacity, p.MemoryCapacity, p.Unfit, p.WriteTime
-		h.Runs, h.Outdated = p.Runs, p.Outdated
+		h.Runs, h.Outdated, h.Owners = p.Runs, p.Outdated, true
 	}
 	n := s.newReplication(uint64(e.Self().Node), about, replication.Options{
 		Receive: func(from uint64, frame []byte) {

@@ -40,6 +40,8 @@ type Options struct {
 	SessionExpiry time.Duration // how long an offline MQTT 3.1.1 session is kept; 0 means for ever
 	// Last returns a stream's newest sequence, or 0 if it never had a message. ok is false if only another server knows.
 	Last func(account, stream string) (seq uint64, ok bool)
+	// OlderServers reports whether a connected server finds sessions only by the name in CONNECT. It may be nil.
+	OlderServers func() bool
 }
 
 // expirySeconds returns SessionExpiry as an MQTT 5 session expiry.

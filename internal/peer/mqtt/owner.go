@@ -3,6 +3,7 @@ package mqtt
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"dunlin/internal/core/mqttsession"
@@ -12,6 +13,7 @@ import (
 // A session is stored under the key of its owner. Earlier versions stored it, without an owner, under the user name in
 // CONNECT, which only a password proves. Such a session gets its owner when a client resumes it. It then stays under the
 // old key until it ends, so that it is still found by servers that have not been upgraded, and so are its QoS 2 messages.
+// For the same reason, a new session gets the old key while the cluster has such a server.
 
 // load returns the record to resume from, or nil. With clean, it deletes the record instead.
 func (s *session) load(ctx context.Context, clean bool) (*mqttsession.Record, error) {
@@ -36,7 +38,36 @@ func (s *session) load(ctx context.Context, clean bool) (*mqttsession.Record, er
 	if err != nil && !clean {
 		return nil, err
 	}
-	return s.loadRecord(ctx, clean)
+	if r, err = s.loadRecord(ctx, clean); r == nil && err == nil && s.needsOldKey() {
+		err = s.beginUnder(ctx, named)
+	}
+	return r, err
+}
+
+// needsOldKey reports whether the client could move to a server that only looks under the name in CONNECT.
+func (s *session) needsOldKey() bool {
+	c := s.conn
+	older := c.acct.service.options.OlderServers
+	return s.persistent && older != nil && older() && !c.client.Config().Auth.Reserves(c.user, c.client.Identity())
+}
+
+// beginUnder stores a new session under the name in CONNECT, unless another client has a session there.
+func (s *session) beginUnder(ctx context.Context, named string) error {
+	a := s.conn.acct
+	if r, err := a.findRecord(ctx, named); r != nil || err != nil {
+		return err
+	}
+	if !slices.Contains(s.claim.keys, named) {
+		if err := s.claim.acquire(ctx, named); err != nil {
+			return err
+		}
+	}
+	if r, err := a.findRecord(ctx, named); r != nil || err != nil { // the other connection has stored one
+		return err
+	}
+	s.key, s.user = named, s.conn.user
+	a.replaceFinal(named, nil) // the removal of an earlier session must not be repeated
+	return s.ensureRecorded()  // the record names the owner, which keeps other users from taking the key
 }
 
 // inherit takes over the session that is stored under the name in CONNECT. It returns nil unless that is the client's.

@@ -40,6 +40,8 @@ type Hello struct {
 	MemoryCapacity int64 `json:"memory_capacity,omitempty"`
 
 	Level int `json:"level,omitempty"` // the newest kind of decisions about streams that it understands
+	// Owners means that it stores MQTT sessions under the identity of their owners.
+	Owners bool `json:"owners,omitempty"`
 
 	// Runs are its latest starts, with how far its disk got. Outdated means that it knows that its disk has lost some of that.
 	Runs     []raftid.Run `json:"runs,omitempty"`
