@@ -142,6 +142,24 @@ func TestCheckOfAPullAllocatesNothing(t *testing.T) {
 	}
 }
 
+// TestCheckOfAFastBatchAllocatesNothing: each of its messages has another reply subject.
+func TestCheckOfAFastBatchAllocatesNothing(t *testing.T) {
+	p, _ := restrictedPublisher(t)
+	messages := make([]wire.Msg, 101)
+	for i := range messages {
+		messages[i].Compose(nil, []byte("mine.a"), fmt.Appendf(nil, "inbox.batch.10.ok.%d.1.$FI", i+2), nil, []byte("x"))
+	}
+	n := testing.AllocsPerRun(len(messages)-1, func() {
+		if !p.Check(&messages[0], messages[0].Subject) {
+			t.Fatal("the message is refused")
+		}
+		messages = messages[1:]
+	})
+	if n > 0 {
+		t.Errorf("%v allocations per message", n)
+	}
+}
+
 func BenchmarkCheckOfAPull(b *testing.B) {
 	for _, reply := range inboxes {
 		b.Run(reply[:5], func(b *testing.B) {

@@ -4,18 +4,18 @@ import (
 	"bytes"
 
 	"dunlin/internal/proto/jsapi"
-	"dunlin/internal/proto/subject"
 )
 
 // inboxes judges the reply subjects of one publisher's requests. Clients may have inboxes with any prefix, so it must be
 // fast and allocate nothing. Looking at the account's streams needs a lock, so it remembers the results for a moment.
 type inboxes struct {
-	known map[string]inbox // by the subject without its last token
+	known map[string]inbox // by the subject without the tokens that vary
 	until int64
 }
 
-// inbox is what holds for all subjects that differ only in their last token.
+// inbox is what holds for all subjects that differ only in their last tokens.
 type inbox struct {
+	tail   string // those tokens, as wildcards
 	access access // denied: each one has to be judged by itself
 	free   bool   // no stream stores any
 	silent bool   // no stream responds to any
@@ -57,17 +57,29 @@ func (in *inboxes) of(r *Rights, subj []byte, now int64) inbox {
 	if now >= in.until || len(in.known) >= inboxesMax {
 		in.known, in.until = nil, now+inboxesFor
 	}
-	prefix := subj[:bytes.LastIndexByte(subj, '.')+1]
-	found, ok := in.known[string(prefix)]
-	if ok {
+	prefix, tail := splitReply(subj)
+	found := in.known[string(prefix)]
+	if found.tail == tail {
 		return found
 	}
-	all := string(prefix) + string(subject.Any)
-	found = inbox{access: r.judge(&jsapi.Destination{Subject: all, Use: jsapi.Responds}), free: !r.Account.Stored.Overlap(all)}
+	all := string(prefix) + tail
+	found = inbox{tail: tail, access: r.judge(&jsapi.Destination{Subject: all, Use: jsapi.Responds}), free: !r.Account.Stored.Overlap(all)}
 	found.silent = found.free || !r.Account.Stored.Responds(all)
 	if in.known == nil {
 		in.known = map[string]inbox{}
 	}
 	in.known[string(prefix)] = found
 	return found
+}
+
+// splitReply returns the part of a reply subject that stays the same between requests, and wildcards for the rest. In a
+// fast batch, that is the sequence, the operation and the suffix.
+func splitReply(subj []byte) (prefix []byte, tail string) {
+	end := bytes.LastIndexByte(subj, '.')
+	if jsapi.IsFast(subj) {
+		if op := bytes.LastIndexByte(subj[:end], '.'); op > 0 {
+			return subj[:bytes.LastIndexByte(subj[:op], '.')+1], "*.*.*"
+		}
+	}
+	return subj[:end+1], "*"
 }
