@@ -1,10 +1,13 @@
 package server_test
 
 import (
+	"bytes"
 	"fmt"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/nats-io/nats.go"
 
 	"dunlin/internal/core/perm"
 	"dunlin/internal/ops/config"
@@ -179,4 +182,38 @@ func TestClusterFrozenInterest(t *testing.T) {
 	n[0].Log.Wait(t, "Slow Consumer Detected")
 	c.Sync()
 	testkit.Eventually(t, "no route is left", func() bool { return n[0].NumRoutes() == 0 })
+}
+
+// TestSlowRouteAndStreams: a stream cannot wait for a server that does not read. What it republishes does not make the
+// queue grow without bound, and its consumer continues without a gap when there is room again.
+func TestSlowRouteAndStreams(t *testing.T) {
+	t.Parallel()
+	const pending, size, count = 256 << 10, 64 << 10, 512 // 32 MiB, more than all buffers on the way
+	n := form(t, 1, func(_ int, o *server.Options) {
+		o.MaxPending, o.MaxPayload, o.JetStream, o.StoreDir = pending, 2*size, true, t.TempDir()
+	})[0]
+	js := testkit.Must[nats.JetStreamContext](t)(testkit.Connect(t, n).JetStream(nats.MaxWait(testkit.Patience)))
+	testkit.Must[*nats.StreamInfo](t)(js.AddStream(&nats.StreamConfig{
+		Name: "S", Subjects: []string{"in"}, RePublish: &nats.RePublish{Source: "in", Destination: "flood.copy"},
+	}))
+	peer := slowPeer(t, n)
+	peer.Send("RS+ $G push\r\nPING\r\n")
+	for peer.Line() != "PONG" {
+	}
+	testkit.Must[*nats.ConsumerInfo](t)(js.AddConsumer("S", &nats.ConsumerConfig{Durable: "c", DeliverSubject: "push", AckPolicy: nats.AckNonePolicy}))
+	for range count {
+		testkit.Must[*nats.PubAck](t)(js.Publish("in", bytes.Repeat([]byte("x"), size)))
+	}
+	n.Log.Wait(t, "is too slow; dropping messages")
+	if got := behind(t, n); got > 6*pending {
+		t.Errorf("%d bytes are queued for the route, with a max_pending of %d", got, pending)
+	}
+	for seq := 1; seq <= count; {
+		if line := peer.Line(); strings.HasPrefix(line, "RMSG") && strings.Contains(line, "$JS.ACK.") {
+			if !strings.Contains(line, fmt.Sprintf(".c.1.%d.%d.", seq, seq)) {
+				t.Fatalf("read %q, want the first delivery of message %d", line, seq)
+			}
+			seq++
+		}
+	}
 }

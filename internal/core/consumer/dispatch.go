@@ -345,7 +345,7 @@ func (d *Dispatch) deliver(now int64, m Messages, out Outlet) bool {
 	delivery.Pending += uint64(d.flight.parked)
 	if d.push != nil {
 		if !out.Deliver(d.config.DeliverSubject, c.holds, delivery, "") {
-			d.push.bound = false
+			d.push.bound = d.permit == withheld
 			return false
 		}
 		d.push.sent(d, now, &c, &delivery, out)

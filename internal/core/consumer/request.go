@@ -152,6 +152,10 @@ func (d *Dispatch) toRequest(now int64, c *candidate, delivery jsapi.Delivery, o
 			continue
 		}
 		if !out.Deliver(r.reply, c.holds, delivery, r.pin) {
+			if d.permit == withheld { // the way to this client is full; others may go first
+				d.waiting.push(d.waiting.take(i))
+				return false
+			}
 			d.waiting.take(i) // the client has left, and the request with it
 			continue
 		}

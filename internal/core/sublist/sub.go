@@ -61,6 +61,10 @@ type Batch struct {
 	// Slow is the sink that is furthest behind, by SlowBy bytes, for back-pressure; nil if none is.
 	Slow   Slow
 	SlowBy int64
+	// Waits means that the publisher pauses for as long as a route's queue is over its limit. Others cannot.
+	Waits bool
+	// Refusal is set by a connection to another server that does not take a message although it has interest.
+	Refusal Refusal
 
 	// Via precedes the reply subject if a message is sent to other servers, so that the reply finds its way back. It is
 	// valid for one message, and must not be kept.
@@ -72,6 +76,16 @@ type Batch struct {
 		Subjects []byte
 	}
 }
+
+// Refusal is the reason why a connection has not taken a message.
+type Refusal uint8
+
+// The reasons.
+const (
+	NotRefused Refusal = iota
+	QueueFull          // it may be taken later
+	TooLarge           // it never will be
+)
 
 // Slow is a sink that is behind.
 type Slow interface {

@@ -107,7 +107,7 @@ func (p *Publisher) into(acc *account.Account) *crossing {
 		p.across = append(p.across, &crossing{pub: pub})
 	}
 	c := p.across[at]
-	c.pub.Now = p.Now
+	c.pub.Now, c.pub.Waits = p.Now, p.Waits
 	return c
 }
 
@@ -244,6 +244,7 @@ func (p *Publisher) goOn(c *crossing, header, payload []byte, traced bool) int {
 	clear(other.Touched)
 	other.Touched = other.Touched[:0]
 	p.Behind(other.Slow, other.SlowBy)
-	other.Slow, other.SlowBy = nil, 0
+	p.Refusal = max(p.Refusal, other.Refusal)
+	other.Slow, other.SlowBy, other.Refusal = nil, 0, sublist.NotRefused
 	return n
 }

@@ -7,6 +7,7 @@ import (
 	"unsafe"
 
 	"dunlin/internal/core/consumer"
+	"dunlin/internal/core/sublist"
 	"dunlin/internal/engine/journal"
 	"dunlin/internal/engine/replica"
 	"dunlin/internal/proto/jsapi"
@@ -231,7 +232,18 @@ func (o *outlet) Deliver(to string, seq uint64, d jsapi.Delivery, pin string) bo
 		m.Subject = subject.Shorten(m.Subject)
 		p.out.warnOfSubject("Stream %q of account %q delivers message %d with a shortened subject, because it is too long to pass between servers", seq)
 	}
-	return p.out.pub.PublishTo(target, &m, hit) > 0
+	p.out.pub.Refusal = sublist.NotRefused
+	return p.out.pub.PublishTo(target, &m, hit) > 0 || o.countRefused(p.out.pub.Refusal)
+}
+
+// countRefused reports whether a message that no subscriber has taken counts as delivered all the same.
+func (o *outlet) countRefused(why sublist.Refusal) bool {
+	if why == sublist.QueueFull {
+		o.dispatch.Halt()
+		o.held = true
+	}
+	// It comes again like a lost one, so it does not block the next messages. Other policies would let those settle it.
+	return why == sublist.TooLarge && o.Saved.Config.AckPolicy == jsapi.AckExplicit
 }
 
 func (o *outlet) Status(to string, st consumer.Status) {

@@ -265,7 +265,7 @@ func (c *Client) publisher() *broker.Publisher {
 	// message per minute, the same member of a queue group would then get all of them.
 	c.pub = broker.New(c.account.Load(), rand.Uint64())
 	c.pub.Origin, c.pub.Own, c.pub.Cluster = c, &c.conn, c.cfg.Info.Cluster
-	c.pub.Now, c.pub.MayControl = c.batch.now, true
+	c.pub.Now, c.pub.MayControl, c.pub.Waits = c.batch.now, true, true
 	c.seen = c.grant.Load()
 	c.pub.NoEcho = c.seen.noEcho
 	return c.pub

@@ -46,9 +46,8 @@ type Conn struct {
 	// newAccounts: there are new accounts to consider for a server that sends everything until told otherwise.
 	newAccounts atomic.Bool
 
-	teller  *announce.Teller // of this cluster's interest; on accepted connections
-	dropped atomic.Int64     // messages dropped because the queue was full
-	full    atomic.Bool      // and a warning was logged
+	teller   *announce.Teller // of this cluster's interest; on accepted connections
+	overflow link.Overflow
 
 	frames atomic.Pointer[replication.Link] // nil if the connection does not replicate
 }

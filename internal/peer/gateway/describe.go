@@ -24,7 +24,7 @@ func (c *Conn) Describe() Description {
 	r, info := c.reg.Load(), c.remote.Load()
 	d := Description{
 		Cluster: r.Cluster, Dialed: r.Dialed, Configured: r.Configured, RemoteID: info.ServerID,
-		LastActivity: c.LastActivity(), RTT: c.RTT(), Dropped: c.dropped.Load(),
+		LastActivity: c.LastActivity(), RTT: c.RTT(), Dropped: c.overflow.Dropped(),
 	}
 	d.Out, d.Pending = c.Conn.Out()
 	d.In.Msgs, d.In.Bytes = c.In()

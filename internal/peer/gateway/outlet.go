@@ -1,9 +1,7 @@
 package gateway
 
 import (
-	"context"
 	"fmt"
-	"log/slog"
 	"sync/atomic"
 	"time"
 
@@ -97,7 +95,7 @@ func (o *Outlet) append(m *wire.Msg, queues []string, alone bool, b *sublist.Bat
 	case c.Closing():
 		return false
 	case c.Pending() > c.Limits().MaxPending:
-		c.drop()
+		c.overflow.Drop(&c.Conn, b, c.peerName)
 		return false
 	}
 	via := b.Via
@@ -137,12 +135,5 @@ func (o *Outlet) append(m *wire.Msg, queues []string, alone bool, b *sublist.Bat
 	return true
 }
 
-// drop counts a message dropped because the queue was full. The caller holds the queue's lock.
-func (c *Conn) drop() {
-	if c.dropped.Add(1); !c.full.Swap(true) {
-		c.Group.Go("log", func(context.Context) {
-			c.Totals.Slow.Add(1)
-			c.Say(slog.LevelWarn, fmt.Sprintf("Cluster %q is too slow; dropping messages for it", c.dial.Cluster))
-		})
-	}
-}
+// peerName names the other side in the log.
+func (c *Conn) peerName() string { return fmt.Sprintf("Cluster %q", c.dial.Cluster) }

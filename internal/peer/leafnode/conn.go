@@ -73,10 +73,9 @@ type Conn struct {
 	rights   atomic.Pointer[rights]
 	replies  *perm.ReplyTracker // used with the queue's lock, like answers; nil unless responses need permission
 	answers  *perm.ReplyTracker // to requests from the other side
-	dropped  atomic.Int64       // messages that did not fit into the queue
-	full     atomic.Bool        // and a warning has been logged
-	unstored atomic.Bool        // an MQTT message could not be sent to the only side with streams, and that has been logged
-	tooLarge atomic.Bool        // a message was too large to be sent, and that has been logged
+	overflow link.Overflow
+	unstored atomic.Bool // an MQTT message could not be sent to the only side with streams, and that has been logged
+	tooLarge atomic.Bool // a message was too large to be sent, and that has been logged
 }
 
 // peer is the other side's description of itself.
@@ -343,7 +342,7 @@ func (c *Conn) Describe() Description {
 	p := c.peer.Load()
 	d := Description{
 		ID: p.id, Name: p.name, Cluster: p.cluster, Dialed: c.remote != nil, Leaf: c.Kind == forward.Leaf, Account: c.account.Name,
-		LastActivity: c.LastActivity(), RTT: c.RTT(), Dropped: c.dropped.Load(), Compression: c.ModeOf(c.agreed()), Start: c.Start, Version: p.version, WebSocket: c.web,
+		LastActivity: c.LastActivity(), RTT: c.RTT(), Dropped: c.overflow.Dropped(), Compression: c.ModeOf(c.agreed()), Start: c.Start, Version: p.version, WebSocket: c.web,
 	}
 	if c.user != nil {
 		d.User = c.user.User

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/nats-io/nats.go"
+
 	"dunlin/internal/engine/authn"
 	"dunlin/internal/ops/config"
 	"dunlin/internal/testkit"
@@ -94,5 +96,30 @@ func TestLeafCountLimit(t *testing.T) {
 		if l.NumLeafNodes() > 0 {
 			t.Error("one leaf node too many is connected")
 		}
+	}
+}
+
+// TestConsumerPassesTooLargeMessage: a job that cannot cross the connection does not block the next one, and stays
+// unacknowledged.
+func TestConsumerPassesTooLargeMessage(t *testing.T) {
+	h := limitedHub(t, config.Account{MaxPayload: 1000})
+	l := topo.StartLeaf(t, "L", func(o *server.Options) {
+		o.LeafNodes.Remotes, o.JetStream, o.StoreDir = []*config.RemoteLeaf{asA(h, false)}, true, t.TempDir()
+	}, h)
+	up, down := testkit.Join(t, h.Address(), `"user":"a","pass":"a"`), testkit.Join(t, l.Address(), "")
+	up.Send("SUB x 1\r\n")
+	up.Sync()
+	down.Reached(up, "x")
+	js := testkit.Must[nats.JetStreamContext](t)(testkit.Connect(t, l).JetStream(nats.MaxWait(testkit.Patience)))
+	testkit.Must[*nats.StreamInfo](t)(js.AddStream(&nats.StreamConfig{Name: "S", Subjects: []string{"job"}}))
+	for _, body := range []string{strings.Repeat("a", 1001), "next"} {
+		testkit.Must[*nats.PubAck](t)(js.Publish("job", []byte(body)))
+	}
+	testkit.Must[*nats.ConsumerInfo](t)(js.AddConsumer("S", &nats.ConsumerConfig{Durable: "c", DeliverSubject: "x", AckPolicy: nats.AckExplicitPolicy}))
+	if line, body := up.Line(), up.Line(); body != "next" {
+		t.Fatalf("read %q and %q, want the second job", line, body)
+	}
+	if info := testkit.Must[*nats.ConsumerInfo](t)(js.ConsumerInfo("S", "c")); info.NumAckPending != 2 {
+		t.Errorf("%d jobs wait for their acknowledgement, want both", info.NumAckPending)
 	}
 }

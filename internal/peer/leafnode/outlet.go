@@ -1,9 +1,6 @@
 package leafnode
 
 import (
-	"context"
-	"fmt"
-	"log/slog"
 	"time"
 
 	"dunlin/internal/core/sublist"
@@ -89,7 +86,7 @@ func (o *outlet) append(m *wire.Msg, queues []string, b *sublist.Batch) bool {
 	case c.Closing():
 		return false
 	case c.Pending() > c.Limits().MaxPending:
-		c.drop()
+		c.overflow.Drop(&c.Conn, b, c.peerName)
 		return false
 	}
 	r := c.rights.Load()
@@ -106,7 +103,11 @@ func (o *outlet) append(m *wire.Msg, queues []string, b *sublist.Batch) bool {
 		m = &copied
 	}
 	queues, fits := c.Trim(m, 0, queues)
-	if !fits || c.oversized(m) {
+	if !fits {
+		return false
+	}
+	if c.oversized(m) {
+		b.Refusal = sublist.TooLarge
 		return false
 	}
 	if len(m.Reply) > 0 {
@@ -128,12 +129,5 @@ func (o *outlet) append(m *wire.Msg, queues []string, b *sublist.Batch) bool {
 	return true
 }
 
-// drop counts a message dropped because the queue was full. The caller holds the queue's lock.
-func (c *Conn) drop() {
-	if c.dropped.Add(1); !c.full.Swap(true) {
-		c.Group.Go("log", func(context.Context) {
-			c.Totals.Slow.Add(1)
-			c.Say(slog.LevelWarn, fmt.Sprintf("%s is too slow; dropping messages for it", c.Name))
-		})
-	}
-}
+// peerName names the other side in the log.
+func (c *Conn) peerName() string { return c.Name }

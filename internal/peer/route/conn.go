@@ -58,6 +58,7 @@ type Conn struct {
 	*traffic            // nil until the other server has logged in
 	reading  sync.Mutex // held while the reader may change answers; others only try to take it
 	silence  silence
+	overflow link.Overflow
 
 	teller *announce.Teller
 	frames atomic.Pointer[replication.Link] // nil if the connection does not replicate

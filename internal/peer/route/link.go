@@ -5,7 +5,6 @@ import (
 	"sync/atomic"
 
 	"dunlin/internal/core/account"
-	"dunlin/internal/core/forward"
 	"dunlin/internal/core/sublist"
 	"dunlin/internal/engine/broker"
 	"dunlin/internal/proto/routewire"
@@ -52,6 +51,9 @@ func (l *Link) Deliver(run []wire.Msg, _ *sublist.Sub, b *sublist.Batch) (taken 
 	for i := range run {
 		if c.Closing() {
 			break
+		}
+		if !b.Waits && c.overflows(b) {
+			continue
 		}
 		m := &run[i]
 		if rights.some {
@@ -134,7 +136,7 @@ func (l *Link) deliverLine(c *Conn, m *wire.Msg, queues []string, alone bool, b 
 	name := l.nameOn(c)
 	size := routewire.MsgSize(name, m, b.Via, queues) + routewire.OriginSize(b.Edge)
 	c.Lock()
-	if c.Closing() || b.Kind == forward.Route && c.Pending() > c.Limits().MaxPending {
+	if c.Closing() || !b.Waits && c.overflows(b) {
 		c.Unlock()
 		return false
 	}
@@ -177,9 +179,20 @@ func (c *Conn) appendMsg(dst []byte, account string, m *wire.Msg, b *sublist.Bat
 	return routewire.AppendMsg(dst, account, m, b.Via, queues)
 }
 
-// HoldBack implements sublist.Slow. A publisher also waits while the queue is over its limit, since the alternative is
-// to lose the route. Messages from another route do not wait, and deliverOne accepts no more of them: otherwise two
-// servers could wait for each other to read until both are disconnected.
+// overflows reports whether the queue has no room for a publisher that cannot wait, and records that. Such a publisher
+// has a reserve above the limit, because clients keep a busy queue close to it. The caller holds the queue's lock.
+func (c *Conn) overflows(b *sublist.Batch) bool {
+	limit := c.Limits().MaxPending
+	if c.Pending() <= limit+limit/4 {
+		return false
+	}
+	c.overflow.Drop(&c.Conn, b, func() string { return "The other server" })
+	return true
+}
+
+// HoldBack implements sublist.Slow. A client also waits while the queue is over its limit, since the alternative is to
+// lose the route. Streams and connections of other servers do not wait; see overflows. Otherwise one slow server would
+// stop a stream, and two could wait for each other to read until both are disconnected.
 func (c *Conn) HoldBack(ctx context.Context, by int64, brief bool) (late bool) {
 	late = c.Conn.HoldBack(ctx, by, brief)
 	if !brief {
