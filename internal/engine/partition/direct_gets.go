@@ -9,6 +9,7 @@ import (
 
 	"dunlin/internal/base/task"
 	"dunlin/internal/core/sublist"
+	"dunlin/internal/engine/lookup"
 	"dunlin/internal/proto/jsapi"
 	"dunlin/internal/proto/wire"
 )
@@ -260,15 +261,14 @@ func (d *directGets) answerOp(g *getQueue) op {
 }
 
 func (d *directGets) answerGet(g *getQueue, one *get) {
-	p := d.p
+	rd := d.responder()
 	reply, header, body := g.at(one.reply), g.at(one.header), g.at(one.body)
 	if !jsapi.ServesLevel(wire.Field(header, jsapi.HdrRequiredAPILevel)) {
-		p.out.answerStatus(reply, jsapi.StatusRequiredLevel)
+		rd.Status(reply, jsapi.StatusRequiredLevel)
 		return
 	}
 	if _, subj, ok := jsapi.ParseDirectLast(g.at(one.subject)); ok && len(body) == 0 {
-		m, ok, err := p.replica.Store.Load(p.replica.Store.LastOf(subj))
-		p.reader.answerWith(reply, &m, ok, err, false)
+		rd.Last(reply, subj)
 		return
 	}
 	to, ok := jsapi.ParseAddress(string(g.at(one.subject)))
@@ -277,10 +277,16 @@ func (d *directGets) answerGet(g *getQueue, one *get) {
 	}
 	q, status := jsapi.ParseDirectGet(&to, body)
 	if status != "" {
-		p.out.answerStatus(reply, status)
+		rd.Status(reply, status)
 		return
 	}
-	p.reader.direct(reply, &q)
+	rd.Answer(reply, &q)
+}
+
+// responder may only be used in the loop, and only for a moment: a repair replaces the store.
+func (d *directGets) responder() lookup.Responder {
+	p := d.p
+	return lookup.Responder{Stream: p.Name, Store: p.replica.Store, Out: &p.out, Scratch: &p.out.scratch}
 }
 
 // forwardGets passes direct gets to another server that has the stream, because this one is too far behind, or has
@@ -338,11 +344,11 @@ func (d *directGets) getDirect(to *jsapi.Address, who sublist.Sink, m *wire.Msg)
 	p.enqueue(who, op{
 		run: func() {
 			d.waitingBytes.Add(-size)
-			if status != "" {
-				p.out.answerStatus(reply, status)
-				return
+			if rd := d.responder(); status != "" {
+				rd.Status(reply, status)
+			} else {
+				rd.Answer(reply, &q)
 			}
-			p.reader.direct(reply, &q)
 		},
 		refuse: func(err *jsapi.Error) {
 			d.waitingBytes.Add(-size)
@@ -361,8 +367,8 @@ func (d *directGets) getLast(subj []byte, m *wire.Msg, b *sublist.Batch) bool {
 	}
 	p.checkpointer.lastWork, p.out.pub.Now = p.now(), b.Now
 	p.loop.contain(func() {
-		last, ok, err := p.replica.Store.Load(p.replica.Store.LastOf(subj))
-		p.reader.answerWith(m.Reply, &last, ok, err, false)
+		rd := d.responder()
+		rd.Last(m.Reply, subj)
 	})
 	// The answer is flushed together with everything else that the requester's batch causes.
 	b.Touched = append(b.Touched, p.out.pub.Touched...)

@@ -44,9 +44,8 @@ func (out *outbox) send(subject, reply, header, payload []byte) {
 	out.pub.Publish(&m, out.pub.Lookup(subject), false)
 }
 
-func (out *outbox) answerStatus(reply []byte, text string) {
-	out.send(reply, nil, statusHeader(text), nil)
-}
+// Respond implements lookup.Sender.
+func (out *outbox) Respond(reply, header, payload []byte) { out.send(reply, nil, header, payload) }
 
 // refuseAll tells the publishers of a batch that none of it was stored.
 func (out *outbox) refuseAll(b *batch, why *jsapi.Error) {

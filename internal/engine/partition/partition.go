@@ -50,7 +50,6 @@ type Partition struct {
 	batching     batching
 	loop         loop
 	out          outbox
-	reader       reader
 	directGets   directGets
 	settings     settings
 	checkpointer checkpointer
@@ -70,7 +69,7 @@ type replicaHost struct {
 
 // connectParts gives each part its partition.
 func (p *Partition) connectParts() *Partition {
-	p.inbox.p, p.batching.p, p.loop.p, p.out.p, p.reader.p, p.directGets.p = p, p, p, p, p, p
+	p.inbox.p, p.batching.p, p.loop.p, p.out.p, p.directGets.p = p, p, p, p, p
 	p.settings.p, p.checkpointer.p, p.snapshots.p, p.auditor.p, p.advisories.p = p, p, p, p, p
 	p.Group.p, p.subs.p, p.listing.p, p.repairer.p = p, p, p, p
 	p.inbox.drained.L, p.inbox.woken.L = &p.inbox.mu, &p.inbox.mu

@@ -1,4 +1,4 @@
-package partition
+package lookup
 
 import (
 	"cmp"
@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"dunlin/internal/core/stream"
-	"dunlin/internal/engine/lookup"
+	"dunlin/internal/engine/store"
 	"dunlin/internal/proto/jsapi"
 	"dunlin/internal/proto/subject"
 	"dunlin/internal/proto/wire"
@@ -21,43 +21,65 @@ const (
 	endOfBatch = "204 EOB"
 )
 
-// reader finds the stored messages that clients ask for.
-type reader struct{ p *Partition }
+// Sender publishes responses. It must not keep its arguments.
+type Sender interface {
+	Respond(reply, header, payload []byte)
+}
 
-func (rd *reader) direct(reply []byte, q *jsapi.MsgGetRequest) {
+// Responder answers the direct gets of one stream.
+type Responder struct {
+	Stream string
+	Store  *store.Store
+	Out    Sender
+	// Scratch is the buffer for headers, which is kept between responses.
+	Scratch *[]byte
+}
+
+// Status responds without a message.
+func (rd *Responder) Status(reply []byte, text string) {
+	*rd.Scratch = append(append(append((*rd.Scratch)[:0], "NATS/1.0 "...), text...), "\r\n\r\n"...)
+	rd.Out.Respond(reply, *rd.Scratch, nil)
+}
+
+// Last responds with the last message of a subject. It allocates nothing.
+func (rd *Responder) Last(reply, subj []byte) {
+	m, ok, err := rd.Store.Load(rd.Store.LastOf(subj))
+	rd.answerWith(reply, &m, ok, err, false)
+}
+
+// Answer responds with the messages that q asks for.
+func (rd *Responder) Answer(reply []byte, q *jsapi.MsgGetRequest) {
 	switch {
 	case len(q.MultiLast) > 0:
 		rd.directLasts(reply, q)
 	case q.Batch != 0:
 		rd.directBatch(reply, q)
 	default:
-		m, ok, err := lookup.Find(rd.p.replica.Store, q)
+		m, ok, err := Find(rd.Store, q)
 		rd.answerWith(reply, &m, ok, err, q.NoHeaders)
 	}
 }
 
 // answerWith sends the requested message, or the reason why there is none.
-func (rd *reader) answerWith(reply []byte, m *stream.Message, ok bool, err error, noHeaders bool) {
-	p := rd.p
+func (rd *Responder) answerWith(reply []byte, m *stream.Message, ok bool, err error, noHeaders bool) {
 	switch {
 	case err != nil:
-		p.out.answerStatus(reply, "500 "+err.Error())
+		rd.Status(reply, "500 "+err.Error())
 	case !ok:
-		p.out.answerStatus(reply, notFound)
+		rd.Status(reply, notFound)
 	case noHeaders:
-		p.out.send(reply, nil, nil, m.Body)
+		rd.Out.Respond(reply, nil, m.Body)
 	default:
-		p.out.send(reply, nil, rd.directHeader(m, nil), m.Body)
+		rd.Out.Respond(reply, rd.directHeader(m, nil), m.Body)
 	}
 }
 
 // batchPosition is the part of a message's header that describes its batch.
 type batchPosition struct{ pending, last, upTo uint64 }
 
-func (rd *reader) directHeader(m *stream.Message, pos *batchPosition) []byte {
-	p := rd.p
-	h := wire.OpenHeader(p.out.scratch[:0], m.Header, nil)
-	h = appendField(h, jsapi.HdrStream, p.Name)
+func (rd *Responder) directHeader(m *stream.Message, pos *batchPosition) []byte {
+	h := wire.OpenHeader((*rd.Scratch)[:0], m.Header, nil)
+	h = appendField(h, jsapi.HdrStream, rd.Stream)
 	h = appendField(h, jsapi.HdrSubject, subject.Escape(m.Subject))
 	h = appendNumber(h, jsapi.HdrSeq, m.Seq)
 	h = append(append(h, jsapi.HdrTimeStamp...), ": "...)
@@ -66,8 +88,8 @@ func (rd *reader) directHeader(m *stream.Message, pos *batchPosition) []byte {
 		h = appendNumber(h, jsapi.HdrNumPending, pos.pending)
 		h = appendNumber(h, jsapi.HdrLastSeq, pos.last)
 	}
-	p.out.scratch = append(h, "\r\n"...)
-	return p.out.scratch
+	*rd.Scratch = append(h, "\r\n"...)
+	return *rd.Scratch
 }
 
 func appendField[T string | []byte](dst []byte, name string, value T) []byte {
@@ -79,39 +101,38 @@ func appendNumber(dst []byte, name string, value uint64) []byte {
 }
 
 // endBatch reports that no more messages follow.
-func (rd *reader) endBatch(reply []byte, pos *batchPosition) {
-	p := rd.p
-	h := append(p.out.scratch[:0], "NATS/1.0 "+endOfBatch+"\r\n"...)
+func (rd *Responder) endBatch(reply []byte, pos *batchPosition) {
+	h := append((*rd.Scratch)[:0], "NATS/1.0 "+endOfBatch+"\r\n"...)
 	h = appendNumber(h, jsapi.HdrNumPending, pos.pending)
 	h = appendNumber(h, jsapi.HdrLastSeq, pos.last)
 	if pos.upTo > 0 {
 		h = appendNumber(h, jsapi.HdrUpToSeq, pos.upTo)
 	}
-	p.out.scratch = append(h, "\r\n"...)
-	p.out.send(reply, nil, p.out.scratch, nil)
+	*rd.Scratch = append(h, "\r\n"...)
+	rd.Out.Respond(reply, *rd.Scratch, nil)
 }
 
 // directBytesMax limits an answer if the request does not.
 const directBytesMax = 32 << 20
 
 // directBatch sends messages one after the other.
-func (rd *reader) directBatch(reply []byte, q *jsapi.MsgGetRequest) {
+func (rd *Responder) directBatch(reply []byte, q *jsapi.MsgGetRequest) {
 	seq := max(q.Seq, 1)
 	if q.StartTime != nil {
-		seq = lookup.SequenceAt(rd.p.replica.Store, jsapi.Nanos(*q.StartTime))
+		seq = SequenceAt(rd.Store, jsapi.Nanos(*q.StartTime))
 	}
 	filters := q.NextOf
 	if q.NextFor != "" {
 		filters = []string{q.NextFor}
 	}
 	var pos batchPosition
-	if pos.pending = rd.p.replica.Store.Pending(filters, seq); pos.pending == 0 {
-		rd.p.out.answerStatus(reply, notFound)
+	if pos.pending = rd.Store.Pending(filters, seq); pos.pending == 0 {
+		rd.Status(reply, notFound)
 		return
 	}
 	left := cmp.Or(max(0, q.MaxBytes), directBytesMax)
 	for n := 0; n < q.Batch && left > 0 && pos.pending > 0; n++ {
-		found, ok := rd.p.replica.Store.Next(filters, seq)
+		found, ok := rd.Store.Next(filters, seq)
 		if !ok {
 			break
 		}
@@ -126,8 +147,8 @@ func (rd *reader) directBatch(reply []byte, q *jsapi.MsgGetRequest) {
 }
 
 // sendDirect sends one message of a batch.
-func (rd *reader) sendDirect(reply []byte, seq uint64, pos *batchPosition, noHeaders bool) (size int, ok bool) {
-	m, ok, err := rd.p.replica.Store.Load(seq)
+func (rd *Responder) sendDirect(reply []byte, seq uint64, pos *batchPosition, noHeaders bool) (size int, ok bool) {
+	m, ok, err := rd.Store.Load(seq)
 	if !ok || err != nil {
 		return 0, false
 	}
@@ -136,27 +157,27 @@ func (rd *reader) sendDirect(reply []byte, seq uint64, pos *batchPosition, noHea
 	if !noHeaders {
 		header = rd.directHeader(&m, pos)
 	}
-	rd.p.out.send(reply, nil, header, m.Body)
+	rd.Out.Respond(reply, header, m.Body)
 	pos.last = seq
 	return len(m.Subject) + len(m.Header) + len(m.Body), true
 }
 
 // directLasts sends the last message of each subject, as of a sequence or a time.
-func (rd *reader) directLasts(reply []byte, q *jsapi.MsgGetRequest) {
-	upTo := rd.p.replica.Store.Last()
+func (rd *Responder) directLasts(reply []byte, q *jsapi.MsgGetRequest) {
+	upTo := rd.Store.Last()
 	if q.UpToSeq > 0 {
 		upTo = min(upTo, q.UpToSeq)
 	}
 	if q.UpToTime != nil {
-		upTo = min(upTo, lookup.SequenceAt(rd.p.replica.Store, jsapi.Nanos(*q.UpToTime))-1)
+		upTo = min(upTo, SequenceAt(rd.Store, jsapi.Nanos(*q.UpToTime))-1)
 	}
-	lasts, ok := lookup.Lasts(rd.p.replica.Store, q.MultiLast, upTo)
+	lasts, ok := Lasts(rd.Store, q.MultiLast, upTo)
 	switch {
 	case !ok:
-		rd.p.out.answerStatus(reply, tooMany)
+		rd.Status(reply, tooMany)
 		return
 	case len(lasts) == 0:
-		rd.p.out.answerStatus(reply, noResults)
+		rd.Status(reply, noResults)
 		return
 	}
 	from, _ := slices.BinarySearch(lasts, q.Seq)
