@@ -2,7 +2,10 @@ package server_test
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
+	"io"
+	"os"
 	"strings"
 	"testing"
 	"time"
@@ -215,5 +218,31 @@ func TestSlowRouteAndStreams(t *testing.T) {
 			}
 			seq++
 		}
+	}
+}
+
+// TestSlowRouteAndMQTT: the other server only looks for missing QoS 1 messages after a new connection. So a route
+// either carries all of them, or is closed.
+func TestSlowRouteAndMQTT(t *testing.T) {
+	t.Parallel()
+	const pending, size, count = 256 << 10, 64 << 10, 512 // 32 MiB, more than all buffers on the way
+	n := form(t, 1, func(_ int, o *server.Options) {
+		o.MaxPending, o.MaxPayload, o.JetStream, o.StoreDir = pending, 2*size, true, t.TempDir()
+		o.MQTT = server.MQTT{Host: "127.0.0.1", Port: -1}
+	})[0]
+	pub := testkit.JoinMQTT(t, n.MQTTAddr(), "pub")
+	peer := slowPeer(t, n)
+	peer.Send("RS+ $G $MQTT.sub.q\r\nPING\r\n")
+	for peer.Line() != "PONG" {
+	}
+	for range count {
+		pub.Send(0x32, "q", 0, 1, bytes.Repeat([]byte("x"), size))
+		pub.Want(0x40, 0, 1)
+	}
+	if err := peer.Conn.SetReadDeadline(time.Now().Add(testkit.Patience)); err != nil {
+		t.Fatal(err)
+	}
+	if got, err := io.CopyN(io.Discard, peer.Conn, size*count); errors.Is(err, os.ErrDeadlineExceeded) {
+		t.Errorf("the route is still open, and has carried %d of %d messages", got/size, count)
 	}
 }

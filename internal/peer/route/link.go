@@ -1,6 +1,7 @@
 package route
 
 import (
+	"bytes"
 	"context"
 	"sync/atomic"
 
@@ -52,10 +53,10 @@ func (l *Link) Deliver(run []wire.Msg, _ *sublist.Sub, b *sublist.Batch) (taken 
 		if c.Closing() {
 			break
 		}
-		if !b.Waits && c.overflows(b) {
+		m := &run[i]
+		if !b.Waits && c.overflows(m, b) {
 			continue
 		}
-		m := &run[i]
 		if rights.some {
 			if i == 0 || !m.Again {
 				may = rights.let(m.Subject, nil)
@@ -136,7 +137,7 @@ func (l *Link) deliverLine(c *Conn, m *wire.Msg, queues []string, alone bool, b 
 	name := l.nameOn(c)
 	size := routewire.MsgSize(name, m, b.Via, queues) + routewire.OriginSize(b.Edge)
 	c.Lock()
-	if c.Closing() || !b.Waits && c.overflows(b) {
+	if c.Closing() || !b.Waits && c.overflows(m, b) {
 		c.Unlock()
 		return false
 	}
@@ -180,14 +181,29 @@ func (c *Conn) appendMsg(dst []byte, account string, m *wire.Msg, b *sublist.Bat
 }
 
 // overflows reports whether the queue has no room for a publisher that cannot wait, and records that. Such a publisher
-// has a reserve above the limit, because clients keep a busy queue close to it. The caller holds the queue's lock.
-func (c *Conn) overflows(b *sublist.Batch) bool {
+// has a reserve above the limit, because clients keep a busy queue close to it. The caller holds the queue's lock,
+// which overflows releases to close the connection.
+func (c *Conn) overflows(m *wire.Msg, b *sublist.Batch) bool {
 	limit := c.Limits().MaxPending
-	if c.Pending() <= limit+limit/4 {
+	switch {
+	case c.Pending() <= limit+limit/4:
+		return false
+	case !isForSessions(m.Subject):
+		c.overflow.Drop(&c.Conn, b, func() string { return "The other server" })
+		return true
+	case c.Pending() <= 2*limit:
 		return false
 	}
-	c.overflow.Drop(&c.Conn, b, func() string { return "The other server" })
+	c.Unlock()
+	c.CutOff()
+	c.Lock()
 	return true
+}
+
+// isForSessions reports whether subj carries stored messages to MQTT sessions, live or in response to a read. A route
+// must not drop those and stay open: the other server only looks for missing ones after a new connection.
+func isForSessions(subj []byte) bool {
+	return bytes.HasPrefix(subj, []byte("$MQTT.sub.")) || bytes.HasPrefix(subj, []byte("$MQTT.to."))
 }
 
 // HoldBack implements sublist.Slow. A client also waits while the queue is over its limit, since the alternative is to
