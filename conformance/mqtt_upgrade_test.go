@@ -1,6 +1,7 @@
 package conformance
 
 import (
+	"errors"
 	"fmt"
 	"net"
 	"regexp"
@@ -8,6 +9,9 @@ import (
 	"time"
 
 	"github.com/eclipse/paho.mqtt.golang/packets"
+	"github.com/nats-io/jwt/v2"
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nkeys"
 )
 
 // TestMQTTSessionDuringUpgrade: a device whose identity is not the name in its CONNECT begins a session on an upgraded
@@ -15,12 +19,7 @@ import (
 func TestMQTTSessionDuringUpgrade(t *testing.T) {
 	afterRelease(t, lastStreams)
 	t.Parallel()
-	c := serveCluster(t, "ddo", setup{seedAll: true, node: withStreams + `
-		mqtt { listen: "127.0.0.1:-1" }
-		authorization { users: [{user: devices, password: secret}] }
-		no_auth_user: devices`})
-	streamsAt(t, c, 0)
-	c.healthy()
+	c := upgradingWithCallout(t)
 	nc := c.dial(2)
 	arrived, err := nc.SubscribeSync("meter.reading")
 	must(t, err)
@@ -47,10 +46,74 @@ func TestMQTTSessionDuringUpgrade(t *testing.T) {
 	}
 }
 
+// TestMQTTStrangerDuringUpgrade: a user who gives another's name and client ID does not close that user's connection,
+// even if it has no stored session that names its owner.
+func TestMQTTStrangerDuringUpgrade(t *testing.T) {
+	afterRelease(t, lastStreams)
+	t.Parallel()
+	c := upgradingWithCallout(t)
+	for i, node := range c.nodes[:2] {
+		id := fmt.Sprint("lamp", i)
+		ann, _ := connectMQTT(t, c.nodes[0], &packets.ConnectPacket{ClientIdentifier: id, Username: "ann", Password: []byte("ann"), CleanSession: true})
+		publish := packets.NewControlPacket(packets.Publish).(*packets.PublishPacket)
+		publish.Qos, publish.MessageID, publish.TopicName = 1, 1, "lamp"
+		exchange[*packets.PubackPacket](t, ann, publish) // meanwhile, the other server learns of the connection
+		for _, resumed := range []bool{false, true} {
+			_, present := connectMQTT(t, node, &packets.ConnectPacket{ClientIdentifier: id, Username: "ann", Password: []byte("bob")})
+			got(t, "the stranger has a session", fmt.Sprint(present), fmt.Sprint(resumed))
+			exchange[*packets.PingrespPacket](t, ann, packets.NewControlPacket(packets.Pingreq))
+		}
+	}
+}
+
+// upgradingWithCallout starts two upgraded servers and one of the last release. A client's identity is its password.
+func upgradingWithCallout(t *testing.T) *cluster {
+	t.Helper()
+	issuer, err := nkeys.CreateAccount()
+	must(t, err)
+	id, err := issuer.PublicKey()
+	must(t, err)
+	c := serveCluster(t, "ddo", setup{seedAll: true, user: "auth:auth", node: withStreams + fmt.Sprintf(`
+		mqtt { listen: "127.0.0.1:-1" }
+		authorization { users: [{user: auth, password: auth}], auth_callout { issuer: %s, auth_users: [auth] } }`, id)})
+	streamsAt(t, c, 0)
+	c.healthy()
+	for i := range c.nodes {
+		nameUsersByPassword(t, c.dial(i), issuer)
+	}
+	return c
+}
+
+// nameUsersByPassword runs a callout service that accepts everybody, under the name in the password.
+func nameUsersByPassword(t *testing.T, nc *nats.Conn, issuer nkeys.KeyPair) {
+	t.Helper()
+	_, err := nc.QueueSubscribe("$SYS.REQ.USER.AUTH", "service", func(m *nats.Msg) {
+		r, err := jwt.DecodeAuthorizationRequestClaims(string(m.Data))
+		if err != nil {
+			t.Error(err)
+			return
+		}
+		user, response := jwt.NewUserClaims(r.UserNkey), jwt.NewAuthorizationResponseClaims(r.UserNkey)
+		user.Name, user.Audience, response.Audience = r.ConnectOptions.Password, "$G", r.Server.ID
+		response.Jwt, err = user.Encode(issuer)
+		text, errResponse := response.Encode(issuer)
+		if err = errors.Join(err, errResponse, m.Respond([]byte(text))); err != nil {
+			t.Error(err)
+		}
+	})
+	must(t, errors.Join(err, nc.Flush()))
+}
+
 var mqttAddress = regexp.MustCompile(`Listening for MQTT clients on (\S+)`)
 
-// resumeSession connects without credentials and with a persistent session, and reports whether that existed.
+// resumeSession connects as ann under the name "device", and reports whether her persistent session existed.
 func resumeSession(t *testing.T, s *served, id string) (conn net.Conn, present bool) {
+	t.Helper()
+	return connectMQTT(t, s, &packets.ConnectPacket{ClientIdentifier: id, Username: "device", Password: []byte("ann")})
+}
+
+// connectMQTT completes hello for MQTT 3.1.1, connects with it, and reports whether the session existed.
+func connectMQTT(t *testing.T, s *served, hello *packets.ConnectPacket) (conn net.Conn, present bool) {
 	t.Helper()
 	addr := mqttAddress.FindStringSubmatch(s.Log())
 	if addr == nil {
@@ -60,8 +123,8 @@ func resumeSession(t *testing.T, s *served, id string) (conn net.Conn, present b
 	must(t, err)
 	t.Cleanup(func() { _ = conn.Close() })
 	must(t, conn.SetDeadline(time.Now().Add(formed)))
-	hello := packets.NewControlPacket(packets.Connect).(*packets.ConnectPacket)
-	hello.ProtocolName, hello.ProtocolVersion, hello.ClientIdentifier = "MQTT", 4, id
+	hello.MessageType, hello.ProtocolName, hello.ProtocolVersion = packets.Connect, "MQTT", 4
+	hello.UsernameFlag, hello.PasswordFlag = hello.Username != "", hello.Password != nil
 	ack := exchange[*packets.ConnackPacket](t, conn, hello)
 	got(t, "the code in CONNACK", fmt.Sprint(ack.ReturnCode), "0")
 	return conn, ack.SessionPresent

@@ -114,7 +114,7 @@ func (a *accountState) removeSession(ctx context.Context, key string) error {
 		if err := c.session.claim.evict(ctx, sysapi.Kicked); err != nil {
 			return fmt.Errorf("its connection does not end: %w", err)
 		}
-	} else if err := a.evictRemote(ctx, key); err != nil {
+	} else if _, err := a.evictRemote(ctx, key, nil); err != nil {
 		return err
 	}
 	err = a.storeFinal(key, &finalRecord{header: ttlHeader(1)})

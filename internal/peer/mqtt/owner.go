@@ -3,7 +3,6 @@ package mqtt
 import (
 	"context"
 	"fmt"
-	"slices"
 	"time"
 
 	"dunlin/internal/core/mqttsession"
@@ -51,16 +50,14 @@ func (s *session) needsOldKey() bool {
 	return s.persistent && older != nil && older() && !c.client.Config().Auth.Reserves(c.user, c.client.Identity())
 }
 
-// beginUnder stores a new session under the name in CONNECT, unless another client has a session there.
+// beginUnder stores a new session under the name in CONNECT, unless another client has a session or a connection there.
 func (s *session) beginUnder(ctx context.Context, named string) error {
 	a := s.conn.acct
 	if r, err := a.findRecord(ctx, named); r != nil || err != nil {
 		return err
 	}
-	if !slices.Contains(s.claim.keys, named) {
-		if err := s.claim.acquire(ctx, named); err != nil {
-			return err
-		}
+	if ok, err := s.claim.acquireIfFree(ctx, named); !ok {
+		return err
 	}
 	if r, err := a.findRecord(ctx, named); r != nil || err != nil { // the other connection has stored one
 		return err

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"dunlin/internal/core/sublist"
 	"dunlin/internal/proto/sysapi"
@@ -12,6 +13,13 @@ import (
 
 // takeoverTries is how often another server is asked to give up a session.
 const takeoverTries = 10
+
+// Payloads between servers. A request with ifFree does not close the connection that holds the key, and is answered with
+// inUse. Servers whose sessions have no owners ignore the payload.
+const (
+	ifFree = "if free"
+	inUse  = "in use"
+)
 
 // claim makes a connection the only one of its session in the cluster. It subscribes to takeoverPrefix and the
 // session's key, where other servers ask for the session. An inherited session has a second key; see session.inherit.
@@ -43,11 +51,40 @@ func (cl *claim) acquire(ctx context.Context, key string) error {
 			return fmt.Errorf("the other connection of this client id does not end: %w", err)
 		}
 	}
-	err := a.evictRemote(ctx, key)
-	if err == nil && a.clustered() {
-		cl.subs = append(cl.subs, a.subscribe(cl, takeoverPrefix+key))
+	_, err := a.evictRemote(ctx, key, nil)
+	if err == nil {
+		cl.announce(key)
 	}
 	return err
+}
+
+// acquireIfFree adds a second key, unless another connection holds it. That would be another user's, since the client's
+// own connections have ended when it acquired its first key.
+func (cl *claim) acquireIfFree(ctx context.Context, key string) (ok bool, err error) {
+	if slices.Contains(cl.keys, key) {
+		return true, nil
+	}
+	a := cl.conn.acct
+	if refused, err := a.evictRemote(ctx, key, []byte(ifFree)); refused || err != nil {
+		return false, err
+	}
+	a.mu.Lock()
+	if ok = a.online[key] == nil; ok {
+		a.online[key] = cl.conn
+	}
+	a.mu.Unlock()
+	if ok {
+		cl.keys = append(cl.keys, key)
+		cl.announce(key)
+	}
+	return ok, nil
+}
+
+// announce lets other servers ask for the session under key.
+func (cl *claim) announce(key string) {
+	if a := cl.conn.acct; a.clustered() {
+		cl.subs = append(cl.subs, a.subscribe(cl, takeoverPrefix+key))
+	}
 }
 
 // evict closes the connection and waits until the claim is released.
@@ -58,19 +95,20 @@ func (cl *claim) evict(ctx context.Context, reason sysapi.CloseReason) error {
 	return wait(ctx, cl.done)
 }
 
-// evictRemote returns when no other server has a connection of the session.
-func (a *accountState) evictRemote(ctx context.Context, key string) error {
+// evictRemote returns when no other server has a connection of the session, or when one has refused a request whose
+// payload is ifFree.
+func (a *accountState) evictRemote(ctx context.Context, key string, payload []byte) (refused bool, err error) {
 	for try := 0; a.connectedElsewhere(key); try++ {
 		// There is no response if the connection has closed and the news is still on its way.
 		attempt, cancel := context.WithTimeout(ctx, requestTimeout/takeoverTries)
-		_, err := a.request(attempt, takeoverPrefix+key, nil)
+		resp, err := a.request(attempt, takeoverPrefix+key, payload)
 		cancel()
 		retry := errors.Is(err, context.DeadlineExceeded) || errors.Is(err, errNoStreams)
 		if !retry || try == takeoverTries {
-			return err
+			return string(resp.body) == inUse, err
 		}
 	}
-	return nil
+	return false, nil
 }
 
 // connectedElsewhere reports whether a server of the cluster has a claim on the session. A client that watches all
@@ -79,22 +117,28 @@ func (a *accountState) connectedElsewhere(key string) bool {
 	return a.clustered() && a.account.Subs.HasLiteral(takeoverPrefix+key, "")
 }
 
-// Deliver implements sublist.Sink. It closes the connection; the requester is answered once the session is stored.
+// Deliver implements sublist.Sink. Unless the payload is ifFree, it closes the connection, and the requester is answered
+// once the session is stored.
 func (cl *claim) Deliver(run []wire.Msg, _ *sublist.Sub, _ *sublist.Batch) int {
 	a := cl.conn.acct
 	for i := range run {
-		reply := string(run[i].Reply)
+		m := &run[i]
+		reply, evicts := string(m.Reply), string(m.Body[m.Header:]) != ifFree
 		a.mu.Lock()
 		released := cl.released
-		if !released {
+		if !released && evicts {
 			cl.waiting = append(cl.waiting, reply)
 		}
 		a.mu.Unlock()
-		if released {
+		switch {
+		case released:
 			a.client.Publish(reply, "", nil, nil)
+		case evicts:
+			cl.conn.client.Close(sysapi.DuplicateClientID)
+		default:
+			a.client.Publish(reply, "", nil, []byte(inUse))
 		}
 	}
-	cl.conn.client.Close(sysapi.DuplicateClientID)
 	return len(run)
 }
 
