@@ -320,3 +320,16 @@ func TestMirrorAnswersOnlyFlowControl(t *testing.T) {
 		}
 	}
 }
+
+// TestFastSuffixGrantsNothing: a bucket stores a consumer's messages under their own subjects, so a pull into it needs
+// permission for all of its keys, however the reply subject ends.
+func TestFastSuffixGrantsNothing(t *testing.T) {
+	for _, reply := range []string{"$KV.b.k", "$KV.b.$FI", "$KV.b.k.$FI", "$KV.b.1.1.$FI", "$KV.ok.1.1.$FI"} {
+		p, _ := restrictedPublisher(t, "*.*.*", "$KV.*.*.*", "$KV.*.*.*.*")
+		var m wire.Msg
+		m.Compose(nil, []byte("$JS.API.CONSUMER.MSG.NEXT.ORDERS.work"), []byte(reply), nil, []byte("1"))
+		if p.Check(&m, m.Subject) {
+			t.Errorf("a pull may have the reply subject %s", reply)
+		}
+	}
+}

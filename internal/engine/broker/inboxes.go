@@ -73,12 +73,16 @@ func (in *inboxes) of(r *Rights, subj []byte, now int64) inbox {
 }
 
 // splitReply returns the part of a reply subject that stays the same between requests, and wildcards for the rest. In a
-// fast batch, that is the sequence, the operation and the suffix.
+// fast batch, that is the sequence, the operation and the suffix. The prefix then has to keep the tokens that give a subject
+// a special meaning, such as the name of a bucket.
 func splitReply(subj []byte) (prefix []byte, tail string) {
 	end := bytes.LastIndexByte(subj, '.')
 	if jsapi.IsFast(subj) {
 		if op := bytes.LastIndexByte(subj[:end], '.'); op > 0 {
-			return subj[:bytes.LastIndexByte(subj[:op], '.')+1], "*.*.*"
+			prefix = subj[:bytes.LastIndexByte(subj[:op], '.')+1]
+			if bytes.HasSuffix(prefix, []byte(".ok.")) || bytes.HasSuffix(prefix, []byte(".fail.")) {
+				return prefix, "*.*.*"
+			}
 		}
 	}
 	return subj[:end+1], "*"
