@@ -212,6 +212,7 @@ const (
 	Progress             // a status that does not count as a message
 	Refusal              // a status that ends an answer from a stream
 	LastPart             // nothing follows
+	Attempt              // a message that may not be taken; it leaves the request as it is, and only extends its time
 )
 
 // Take finds the request that a message to subj answers, and appends its reply subject to dst. It returns false if no
@@ -236,6 +237,10 @@ func (t *Answers) Take(dst, subj []byte, part Part, now int64) (w Awaited, reply
 	}
 	dst = append(dst, w.Reply...)
 	w.Reply = nil // is reused
+	if part == Attempt {
+		s.until = now + int64(w.Import.Export.Threshold)
+		return w, dst, true
+	}
 	if s.Left > 0 && part == OnePart {
 		s.Left--
 	}

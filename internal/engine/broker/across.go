@@ -178,27 +178,40 @@ func (p *Publisher) ask(im *account.ServiceImport) int {
 // answer passes a reply back to the requesting account.
 func (p *Publisher) answer(t *account.Answers) int {
 	m := &p.one[0]
-	w, reply, ok := t.Take(p.back[:0], p.target(), p.part(), p.Now)
-	if p.back = reply; !ok {
+	part := p.part()
+	w, ok := takeRequest(p, t, part)
+	if !ok {
 		return 0
-	}
-	if w.Request != nil {
-		w.Import.Export.Latency.Meter.Answered(w.Request, p.Origin)
 	}
 	c := p.into(w.To)
 	c.pub.asked, c.pub.answers = false, true
 	// The requester chose the reply subject, and nobody's permissions were checked for it. Flow control is the only
 	// request whose reply has to reach a control subject.
 	c.pub.MayControl = w.Flow
-	c.subject = append(c.subject[:0], reply...)
+	c.subject = append(c.subject[:0], p.back...)
 	c.reply = append(c.reply[:0], m.Reply...)
-	return p.goOn(c, m.Body[:m.Header], m.Body[m.Header:], false)
+	n := p.goOn(c, m.Body[:m.Header], m.Body[m.Header:], false)
+	if part == account.Attempt && (n > 0 || p.Refusal != sublist.QueueFull) {
+		takeRequest(p, t, account.OnePart)
+	}
+	return n
+}
+
+// takeRequest finds the request that the message in p.one answers, and puts its reply subject into p.back.
+func takeRequest(p *Publisher, t *account.Answers, part account.Part) (w account.Awaited, ok bool) {
+	w, p.back, ok = t.Take(p.back[:0], p.target(), part, p.Now)
+	if w.Request != nil && part != account.Attempt {
+		w.Import.Export.Latency.Meter.Answered(w.Request, p.Origin)
+	}
+	return w, ok
 }
 
 // part is what the message in p.one tells about the rest of an answer.
 func (p *Publisher) part() account.Part {
 	m := &p.one[0]
 	switch status := wire.Status(m.Body[:m.Header]); {
+	case p.to != nil && p.Kind.Local(): // a consumer sends its message again if a queue is full
+		return account.Attempt
 	case p.to != nil: // a message of a stream, which may be empty
 		return account.OnePart
 	case len(m.Body) == 0:

@@ -295,3 +295,42 @@ func BenchmarkService(b *testing.B) {
 		b.Errorf("%d answers to %d requests", k.n, count)
 	}
 }
+
+// inboxOfPuller is a connection whose queue may be full. It records the reply subject of the last message that it takes.
+type inboxOfPuller struct {
+	full  bool
+	reply []byte
+}
+
+func (k *inboxOfPuller) Deliver(run []wire.Msg, _ *sublist.Sub, b *sublist.Batch) int {
+	if k.full {
+		b.Refusal = sublist.QueueFull
+		return 0
+	}
+	k.reply = slices.Clone(run[0].Reply)
+	return len(run)
+}
+
+// TestRefusedAnswerIsNotCounted: a consumer repeats a message that a full queue has refused, so a pull through an import
+// must still be open then. It ends with the message that is taken.
+func TestRefusedAnswerIsNotCounted(t *testing.T) {
+	from, to := account.New("A"), account.New("B")
+	stream, client := &inboxOfPuller{}, &inboxOfPuller{full: true}
+	from.Subscribe(sublist.NewSub(stream, []byte("s"), nil, nil))
+	to.Subscribe(sublist.NewSub(client, []byte("_INBOX.x"), nil, nil))
+	to.SetImports(service(t, from))
+	var m wire.Msg
+	m.Compose(nil, []byte("s"), []byte("_INBOX.x"), nil, nil)
+	p := broker.New(to, 1)
+	p.Publish(&m, p.Lookup(m.Subject), false)
+
+	p = broker.New(from, 1)
+	for i, want := range []int{0, 0, 1, 0} {
+		client.full = i < 2
+		m.Compose(nil, []byte("job"), nil, nil, []byte("x"))
+		p.Refusal = sublist.NotRefused
+		if n := p.PublishTo(stream.reply, &m, p.Lookup(stream.reply)); n != want || (p.Refusal == sublist.QueueFull) != client.full {
+			t.Errorf("attempt %d: %d took the message, want %d; the refusal is %d", i, n, want, p.Refusal)
+		}
+	}
+}
