@@ -13,6 +13,9 @@ const deliveriesAtOnce = 256
 // idleAfter is after how much idle time a consumer gives its buffers back.
 const idleAfter = int64(10 * time.Second)
 
+// postponeFor is how long a client is passed over after the queue on the way to it was full.
+const postponeFor = int64(250 * time.Millisecond)
+
 // Dispatch is the part of a consumer that runs on its leader: the clients that wait for messages, and the messages in
 // flight.
 type Dispatch struct {
@@ -54,6 +57,7 @@ type Dispatch struct {
 
 	rekey  bool // the key of messages has changed since the last Run
 	permit permit
+	noRoom bool // the Outlet has called Postpone during the current delivery
 
 	report report
 }
@@ -220,6 +224,10 @@ func (p *permit) granted(out Outlet) bool {
 // Halt makes the current Run deliver nothing more. Unlike the other methods, the Outlet may call it.
 func (d *Dispatch) Halt() { d.permit = withheld }
 
+// Postpone reports that the client of the current delivery has no room for it. The Outlet calls it in Deliver, and it
+// only counts if that returns false.
+func (d *Dispatch) Postpone() { d.noRoom = true }
+
 // Run does everything that is due: deliveries, redeliveries, the end of requests, heartbeats. Call it again at the time
 // it returns (0: never), when messages have arrived, and after any other call of Dispatch.
 func (d *Dispatch) Run(now int64, m Messages, out Outlet) (next int64) {
@@ -247,7 +255,7 @@ func (d *Dispatch) Run(now int64, m Messages, out Outlet) (next int64) {
 	if d.permit == withheld {
 		return 0
 	}
-	d.refuseImpatient(m, out)
+	d.refuseImpatient(now, m, out)
 	if d.push != nil {
 		d.heartbeat(now, out)
 	}
@@ -344,8 +352,12 @@ func (d *Dispatch) deliver(now int64, m Messages, out Outlet) bool {
 	}
 	delivery.Pending += uint64(d.flight.parked)
 	if d.push != nil {
+		d.noRoom = false
 		if !out.Deliver(d.config.DeliverSubject, c.holds, delivery, "") {
-			d.push.bound = d.permit == withheld
+			if d.noRoom {
+				d.push.allowed = now + postponeFor
+			}
+			d.push.bound = d.noRoom
 			return false
 		}
 		d.push.sent(d, now, &c, &delivery, out)

@@ -35,7 +35,7 @@ type Messages interface {
 type Outlet interface {
 	// Deliver sends the message seq to a subject, with d in its reply subject and pin, unless "", in the header
 	// Nats-Pin-Id. It returns false if nobody subscribes to the subject: then the message counts as not delivered.
-	// If it has called Dispatch.Halt, false means that the subscriber is still there, but has no room now.
+	// If it has called Dispatch.Postpone, false means that the subscriber is still there, but has no room now.
 	Deliver(to string, seq uint64, d jsapi.Delivery, pin string) bool
 	// MayDeliver is called at most once in a Run, and only if there is a message to send. If it returns false, the Run
 	// ends early, and the Outlet has to arrange for another one.

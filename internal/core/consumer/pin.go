@@ -30,7 +30,7 @@ func (d *Dispatch) choosePinned(now int64, out Outlet) int {
 	if w.len() == 0 {
 		return -1
 	}
-	if w.at(0).pin != p.id {
+	if w.at(0).pin != p.id || now < w.at(0).postponed {
 		return -1
 	}
 	return 0

@@ -13,7 +13,7 @@ const (
 type push struct {
 	bound   bool  // a client subscribes to the deliver subject
 	beat    int64 // when the next heartbeat is due; 0: never
-	allowed int64 // when the rate limit allows the next message
+	allowed int64 // when the rate limit, or a queue that was full, allows the next message
 
 	window  int
 	unread  int    // bytes sent since the last flow control request
@@ -97,7 +97,7 @@ func (d *Dispatch) heartbeat(now int64, out Outlet) {
 		return
 	}
 	s := d.heartbeatStatus()
-	if p.stalled() {
+	if p.stalled() || d.config.AckPolicy == jsapi.AckFlowControl && d.full() { // the request may have been lost
 		s.Stalled = p.subject
 	}
 	out.Status(d.config.DeliverSubject, s)

@@ -22,6 +22,7 @@ type request struct {
 	bytes         int           // what is left of max_bytes
 	expires       int64         // 0: never
 	heartbeat     int64         // the next one
+	postponed     int64         // it gets no message before this time; see Dispatch.Postpone
 	every         time.Duration // between heartbeats
 	minPending    int64
 	minAckPending int64
@@ -151,12 +152,14 @@ func (d *Dispatch) toRequest(now int64, c *candidate, delivery jsapi.Delivery, o
 			}
 			continue
 		}
+		d.noRoom = false
 		if !out.Deliver(r.reply, c.holds, delivery, r.pin) {
-			if d.permit == withheld { // the way to this client is full; others may go first
-				d.waiting.push(d.waiting.take(i))
-				return false
+			if d.noRoom {
+				r.postponed = now + postponeFor
+				d.watchRequest(r.postponed)
+			} else {
+				d.waiting.take(i) // the client has left, and the request with it
 			}
-			d.waiting.take(i) // the client has left, and the request with it
 			continue
 		}
 		r.batch--
@@ -180,26 +183,24 @@ func (d *Dispatch) toRequest(now int64, c *candidate, delivery jsapi.Delivery, o
 
 // choose returns the index of the request whose turn it is, -1 for none.
 func (d *Dispatch) choose(now int64, pending uint64, out Outlet) int {
-	switch d.config.PriorityPolicy {
-	case jsapi.PriorityPinned:
+	policy := d.config.PriorityPolicy
+	if policy == jsapi.PriorityPinned {
 		return d.choosePinned(now, out)
-	case jsapi.PriorityOverflow:
-		for i := range d.waiting.len() {
-			if d.overflows(d.waiting.at(i), pending) {
-				return i
-			}
-		}
-		return -1
 	}
-	return min(0, d.waiting.len()-1)
+	for i := range d.waiting.len() {
+		if r := d.waiting.at(i); now >= r.postponed && (policy != jsapi.PriorityOverflow || r.overflows(pending, d.flight.live)) {
+			return i
+		}
+	}
+	return -1
 }
 
 // overflows reports whether enough messages are waiting for a request of the overflow policy. pending does not include
 // the message that would be delivered.
-func (d *Dispatch) overflows(r *request, pending uint64) bool {
+func (r *request) overflows(pending uint64, inFlight int) bool {
 	return r.minPending <= 0 && r.minAckPending <= 0 ||
 		r.minPending > 0 && pending+1 >= uint64(r.minPending) ||
-		r.minAckPending > 0 && int64(d.flight.live) >= r.minAckPending
+		r.minAckPending > 0 && int64(inFlight) >= r.minAckPending
 }
 
 // endRequests ends expired requests, and sends heartbeats.
@@ -224,6 +225,9 @@ func (d *Dispatch) endRequests(now int64, out Outlet) {
 		if r.expires != 0 {
 			d.watchRequest(r.expires)
 		}
+		if now < r.postponed {
+			d.watchRequest(r.postponed)
+		}
 		return true
 	})
 	if d.waitsDue != 0 {
@@ -233,7 +237,7 @@ func (d *Dispatch) endRequests(now int64, out Outlet) {
 
 // refuseImpatient ends requests that do not wait. A request with a time limit waits only for its first message, and not
 // at all if other requests want more messages than there are.
-func (d *Dispatch) refuseImpatient(m Messages, out Outlet) {
+func (d *Dispatch) refuseImpatient(now int64, m Messages, out Outlet) {
 	if !d.impatient {
 		return
 	}
@@ -253,6 +257,8 @@ func (d *Dispatch) refuseImpatient(m Messages, out Outlet) {
 		behind := r.impatient && r.fresh && !r.served && left > 0 && wanted-uint64(r.batch) > left
 		r.fresh = false
 		switch {
+		case now < r.postponed: // there is a message for it, and a status would not fit into the queue either
+			return true
 		case behind:
 			out.Status(r.reply, Status{Text: requestsPending})
 		case r.gone():

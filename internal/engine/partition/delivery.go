@@ -233,17 +233,12 @@ func (o *outlet) Deliver(to string, seq uint64, d jsapi.Delivery, pin string) bo
 		p.out.warnOfSubject("Stream %q of account %q delivers message %d with a shortened subject, because it is too long to pass between servers", seq)
 	}
 	p.out.pub.Refusal = sublist.NotRefused
-	return p.out.pub.PublishTo(target, &m, hit) > 0 || o.countRefused(p.out.pub.Refusal)
-}
-
-// countRefused reports whether a message that no subscriber has taken counts as delivered all the same.
-func (o *outlet) countRefused(why sublist.Refusal) bool {
-	if why == sublist.QueueFull {
-		o.dispatch.Halt()
-		o.held = true
+	taken := p.out.pub.PublishTo(target, &m, hit) > 0
+	if p.out.pub.Refusal == sublist.QueueFull {
+		o.dispatch.Postpone()
 	}
-	// It comes again like a lost one, so it does not block the next messages. Other policies would let those settle it.
-	return why == sublist.TooLarge && o.Saved.Config.AckPolicy == jsapi.AckExplicit
+	// A message that is too large comes again like a lost one, and blocks no others. Other policies would let those settle it.
+	return taken || p.out.pub.Refusal == sublist.TooLarge && o.Saved.Config.AckPolicy == jsapi.AckExplicit
 }
 
 func (o *outlet) Status(to string, st consumer.Status) {
