@@ -146,3 +146,44 @@ func TestSlowClusterHoldsNobodyUp(t *testing.T) {
 		t.Errorf("to B: %+v", out)
 	}
 }
+
+// TestSlowClusterAndMQTT: a device gets every QoS 1 message, also if the queue of a gateway was full on the way.
+func TestSlowClusterAndMQTT(t *testing.T) {
+	const count, size = 600, 32 << 10 // more than all buffers on the way
+	r := topo.NewRelay(t)
+	u := topo.StartSupercluster(t, 2, 1, func(c, _ int, o *server.Options) {
+		o.MQTT = server.MQTT{Host: "127.0.0.1", Port: -1}
+		if c == 0 {
+			o.JetStream, o.StoreDir, o.MaxPending, o.MaxPayload = true, t.TempDir(), 256<<10, 2*size
+		} else {
+			o.Gateway.Advertise = r.Addr().String()
+		}
+	})
+	r.Aim(u[1][0].GatewayAddr())
+	u.WaitForGateways(t)
+	sensor := testkit.JoinMQTT(t, u[0][0].MQTTAddr(), "sensor")
+	device := testkit.JoinMQTT(t, u[1][0].MQTTAddr(), "device")
+	device.Send(0x82, 0, 1, "q", 1)
+	device.Want(0x90, 0, 1, 1)
+	publish := func(n int) {
+		sensor.Send(0x32, "q", 0, 1, fmt.Appendf(nil, "%0*d", size, n))
+		sensor.Want(0x40, 0, 1)
+	}
+	receive := func(n int) {
+		got := device.Read()
+		if len(got) < size+2 || string(got[len(got)-size:]) != fmt.Sprintf("%0*d", size, n) {
+			t.Fatalf("got a message that ends in %q, want number %d", got[max(0, len(got)-8):], n)
+		}
+		device.Send(0x40, got[len(got)-size-2:len(got)-size])
+	}
+	publish(0)
+	receive(0)
+	resume := r.StallTarget()
+	for n := 1; n < count; n++ {
+		publish(n)
+	}
+	resume()
+	for n := 1; n < count; n++ {
+		receive(n)
+	}
+}

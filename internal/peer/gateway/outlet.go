@@ -94,8 +94,7 @@ func (o *Outlet) append(m *wire.Msg, queues []string, alone bool, b *sublist.Bat
 	switch {
 	case c.Closing():
 		return false
-	case c.Pending() > c.Limits().MaxPending:
-		c.overflow.Drop(&c.Conn, b, c.peerName)
+	case c.Pending() > c.Limits().MaxPending && c.overflow.Refuse(&c.Conn, m, b, c.peerName):
 		return false
 	}
 	via := b.Via

@@ -85,8 +85,7 @@ func (o *outlet) append(m *wire.Msg, queues []string, b *sublist.Batch) bool {
 	switch {
 	case c.Closing():
 		return false
-	case c.Pending() > c.Limits().MaxPending:
-		c.overflow.Drop(&c.Conn, b, c.peerName)
+	case c.Pending() > c.Limits().MaxPending && c.overflow.Refuse(&c.Conn, m, b, c.peerName):
 		return false
 	}
 	r := c.rights.Load()

@@ -1,7 +1,6 @@
 package route
 
 import (
-	"bytes"
 	"context"
 	"sync/atomic"
 
@@ -182,28 +181,10 @@ func (c *Conn) appendMsg(dst []byte, account string, m *wire.Msg, b *sublist.Bat
 
 // overflows reports whether the queue has no room for a publisher that cannot wait, and records that. Such a publisher
 // has a reserve above the limit, because clients keep a busy queue close to it. The caller holds the queue's lock,
-// which overflows releases to close the connection.
+// which overflows may release.
 func (c *Conn) overflows(m *wire.Msg, b *sublist.Batch) bool {
 	limit := c.Limits().MaxPending
-	switch {
-	case c.Pending() <= limit+limit/4:
-		return false
-	case !isForSessions(m.Subject):
-		c.overflow.Drop(&c.Conn, b, func() string { return "The other server" })
-		return true
-	case c.Pending() <= 2*limit:
-		return false
-	}
-	c.Unlock()
-	c.CutOff()
-	c.Lock()
-	return true
-}
-
-// isForSessions reports whether subj carries stored messages to MQTT sessions, live or in response to a read. A route
-// must not drop those and stay open: the other server only looks for missing ones after a new connection.
-func isForSessions(subj []byte) bool {
-	return bytes.HasPrefix(subj, []byte("$MQTT.sub.")) || bytes.HasPrefix(subj, []byte("$MQTT.to."))
+	return c.Pending() > limit+limit/4 && c.overflow.Refuse(&c.Conn, m, b, func() string { return "The other server" })
 }
 
 // HoldBack implements sublist.Slow. A client also waits while the queue is over its limit, since the alternative is to
