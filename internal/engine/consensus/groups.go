@@ -112,8 +112,11 @@ func (gs *Groups) Receive(frame []byte) error {
 	gs.mu.RLock()
 	l := gs.byID[id]
 	gs.mu.RUnlock()
-	if l != nil && Node(m.GetTo()) == l.self { // otherwise it is for an earlier replica of this server
+	if l != nil {
 		l.step(func() (Effects, error) {
+			if Node(m.GetTo()) != l.self { // it is for an earlier replica of this server
+				return Effects{}, nil
+			}
 			if from := Node(m.GetFrom()); l.group.members.Has(from) {
 				l.heard[from] = heard{time.Now(), frame[frameHead-1]&flagFull != 0, frame[frameHead-1]&flagUnfit != 0}
 			}
