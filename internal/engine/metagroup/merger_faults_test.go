@@ -265,8 +265,8 @@ func (u *user) until(subject, body string, want ...string) {
 		for late := time.After(2 * time.Second); late != nil; {
 			select {
 			case last = <-answers:
-				for _, text := range want {
-					if strings.Contains(last, text) {
+				for _, text := range want { // a refused publish also has a "seq"
+					if strings.Contains(last, text) && !strings.Contains(last, `"seq":0`) {
 						return
 					}
 				}
