@@ -187,14 +187,27 @@ func TestClusterFrozenInterest(t *testing.T) {
 	testkit.Eventually(t, "no route is left", func() bool { return n[0].NumRoutes() == 0 })
 }
 
+// formWithStreams returns the only server of a cluster, with MQTT, once streams can be created there.
+func formWithStreams(t *testing.T, pending int64, payload int32) *testkit.Server {
+	t.Helper()
+	n := form(t, 1, func(_ int, o *server.Options) {
+		o.MaxPending, o.MaxPayload, o.JetStream, o.StoreDir = pending, payload, true, t.TempDir()
+		o.MQTT = server.MQTT{Host: "127.0.0.1", Port: -1}
+	})[0]
+	js := testkit.Must[nats.JetStreamContext](t)(testkit.Connect(t, n).JetStream(nats.MaxWait(testkit.Patience)))
+	testkit.Eventually(t, "a stream can be created", func() bool {
+		_, err := js.AddStream(&nats.StreamConfig{Name: "FIRST"})
+		return err == nil
+	})
+	return n
+}
+
 // TestSlowRouteAndStreams: a stream cannot wait for a server that does not read. What it republishes does not make the
 // queue grow without bound, and its consumer continues without a gap when there is room again.
 func TestSlowRouteAndStreams(t *testing.T) {
 	t.Parallel()
 	const pending, size, count = 256 << 10, 64 << 10, 512 // 32 MiB, more than all buffers on the way
-	n := form(t, 1, func(_ int, o *server.Options) {
-		o.MaxPending, o.MaxPayload, o.JetStream, o.StoreDir = pending, 2*size, true, t.TempDir()
-	})[0]
+	n := formWithStreams(t, pending, 2*size)
 	js := testkit.Must[nats.JetStreamContext](t)(testkit.Connect(t, n).JetStream(nats.MaxWait(testkit.Patience)))
 	testkit.Must[*nats.StreamInfo](t)(js.AddStream(&nats.StreamConfig{
 		Name: "S", Subjects: []string{"in"}, RePublish: &nats.RePublish{Source: "in", Destination: "flood.copy"},
@@ -226,10 +239,7 @@ func TestSlowRouteAndStreams(t *testing.T) {
 func TestSlowRouteAndMQTT(t *testing.T) {
 	t.Parallel()
 	const pending, size, count = 256 << 10, 64 << 10, 512 // 32 MiB, more than all buffers on the way
-	n := form(t, 1, func(_ int, o *server.Options) {
-		o.MaxPending, o.MaxPayload, o.JetStream, o.StoreDir = pending, 2*size, true, t.TempDir()
-		o.MQTT = server.MQTT{Host: "127.0.0.1", Port: -1}
-	})[0]
+	n := formWithStreams(t, pending, 2*size)
 	pub := testkit.JoinMQTT(t, n.MQTTAddr(), "pub")
 	peer := slowPeer(t, n)
 	peer.Send("RS+ $G $MQTT.sub.q\r\nPING\r\n")

@@ -152,7 +152,7 @@ func TestSlowClusterAndMQTT(t *testing.T) {
 	const count, size = 600, 32 << 10 // more than all buffers on the way
 	r := topo.NewRelay(t)
 	u := topo.StartSupercluster(t, 2, 1, func(c, _ int, o *server.Options) {
-		o.MQTT = server.MQTT{Host: "127.0.0.1", Port: -1}
+		o.MQTT, o.HTTPHost, o.HTTPPort = server.MQTT{Host: "127.0.0.1", Port: -1}, "127.0.0.1", -1
 		if c == 0 {
 			o.JetStream, o.StoreDir, o.MaxPending, o.MaxPayload = true, t.TempDir(), 256<<10, 2*size
 		} else {
@@ -183,7 +183,13 @@ func TestSlowClusterAndMQTT(t *testing.T) {
 		publish(n)
 	}
 	resume()
-	for n := 1; n < count; n++ {
+	testkit.Eventually(t, "the queue is empty", func() bool {
+		var page sysapi.Gatewayz
+		u[0][0].Page(t, "/gatewayz", &page)
+		return page.Outbound["B"] != nil && page.Outbound["B"].Connection.PendingBytes == 0
+	})
+	publish(count) // it must not move the session past the missing ones
+	for n := 1; n <= count; n++ {
 		receive(n)
 	}
 }
