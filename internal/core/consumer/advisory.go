@@ -13,7 +13,7 @@ type Origin struct {
 }
 
 // Advisory returns what clients are told about an event, and the start of its subject. head returns the fields that all
-// advisories of a type share. DeadLetter and Inactive have no advisory.
+// advisories of a type share. It does not cover DeadLetter, Inactive and Resumed.
 func (e *Event) Advisory(o *Origin, head func(kind string) jsapi.Event) (prefix string, advisory any) {
 	group := ""
 	if len(o.Groups) > 0 {

@@ -144,6 +144,7 @@ func (c *collect) Deliver(_ string, _ uint64, d jsapi.Delivery, _ string) bool {
 func (c *collect) Status(string, Status) {}
 func (c *collect) Note(Event)            {}
 func (c *collect) MayDeliver() bool      { return true }
+func (c *collect) HeaderSize(uint64) int { return 0 }
 func (c *collect) NewID() string         { return "x" }
 func (c *collect) Listens(string) bool   { return true }
 

@@ -20,6 +20,7 @@ func (n *nowhere) Deliver(_ string, _ uint64, d jsapi.Delivery, _ string) bool {
 func (n *nowhere) Status(string, Status) {}
 func (n *nowhere) Note(Event)            {}
 func (n *nowhere) MayDeliver() bool      { return true }
+func (n *nowhere) HeaderSize(uint64) int { return 0 }
 func (n *nowhere) NewID() string         { return "x" }
 func (n *nowhere) Listens(string) bool   { return true }
 

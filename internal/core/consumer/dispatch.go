@@ -31,8 +31,9 @@ type Dispatch struct {
 	delivered   Mark
 	deliveredAt int64
 	ackedAt     int64
-	usedAt      int64 // for the inactive threshold
+	usedAt      int64 // for the inactive threshold; in the future while a client may still work on a message
 	pausedUntil int64
+	paused      bool // the last Run was during the pause
 
 	seen     uint64 // the stream's last sequence at the last look
 	next     uint64 // where new messages begin
@@ -104,7 +105,7 @@ func (d *Dispatch) configure(c *jsapi.ConsumerConfig) {
 }
 
 // Update applies a changed configuration. New filters apply to messages after the last one that was delivered; a new
-// ack_wait also applies to messages in flight.
+// ack_wait, max_deliver or deliver subject also applies to messages in flight.
 func (d *Dispatch) Update(c *jsapi.ConsumerConfig) {
 	changed, before := !slices.Equal(d.filters, c.Filters()), d.config
 	d.configure(c)
@@ -116,13 +117,36 @@ func (d *Dispatch) Update(c *jsapi.ConsumerConfig) {
 			return jsapi.Later(e.at, ackWait(c, e.count))
 		})
 	}
+	if before.DeliverSubject != c.DeliverSubject {
+		d.flight.lostAfter(func(*entry) int64 { return atOnce })
+	}
+	if c.MaxDeliver > 0 && c.MaxDeliver != before.MaxDeliver {
+		d.withdrawExhausted()
+	}
 	if changed {
 		d.next, d.left, d.lasts = d.delivered.Stream+1, pending{}, nil
 	}
 }
 
+// atOnce is a time that has always passed.
+const atOnce = 1
+
+// withdrawExhausted takes the messages that have had all their deliveries out of the queue for redelivery. The next Run
+// gives them up.
+func (d *Dispatch) withdrawExhausted() {
+	d.again.keep(func(seq *uint64) bool {
+		e := d.flight.find(*seq)
+		if e == nil || e.stage != queued || int(e.count) < d.config.MaxDeliver {
+			return true
+		}
+		e.stage, e.due = sent, atOnce
+		d.flight.watch(e.due)
+		return false
+	})
+}
+
 // Pause stops deliveries until a time. A time in the past resumes them.
-func (d *Dispatch) Pause(until int64) { d.pausedUntil = until }
+func (d *Dispatch) Pause(until int64) { d.pausedUntil, d.paused = until, false }
 
 // Restart starts again from the state, after a reset. Waiting clients continue to wait.
 func (d *Dispatch) Restart(s *State, m Messages, now int64) {
@@ -241,8 +265,17 @@ func (d *Dispatch) Run(now int64, m Messages, out Outlet) (next int64) {
 		if d.config.MaxDeliver > 0 && !d.permit.granted(out) { // a message may become a dead letter
 			return 0
 		}
-		d.flight.lost(now, func(e *entry) { d.deliverAgain(now, e, out) })
+		d.flight.lost(now, func(e *entry) {
+			if d.push == nil {
+				d.usedAt = max(d.usedAt, e.due)
+			}
+			d.deliverAgain(now, e, out)
+		})
 	}
+	if d.paused && now >= d.pausedUntil {
+		out.Note(Event{Kind: Resumed})
+	}
+	d.paused = now < d.pausedUntil
 	d.endPin(now, out)
 	d.endRequests(now, out)
 	budget := deliveriesAtOnce
@@ -371,7 +404,7 @@ func (d *Dispatch) deliver(now int64, m Messages, out Outlet) bool {
 // size is how much a delivery counts towards limits in bytes.
 func (d *Dispatch) size(c *candidate, delivery *jsapi.Delivery) int {
 	size := int(d.prefix) + delivery.Size()
-	if d.config.HeadersOnly { // the message's own headers are not known here, and are usually small
+	if d.config.HeadersOnly { // only max_bytes needs the exact header, for which the message has to be read
 		return size + len(c.Subject) + len(sizeHeader)
 	}
 	return size + c.Size
@@ -472,6 +505,9 @@ func (d *Dispatch) rest(now int64, out Outlet) {
 	if d.lasts.big() && now >= d.usedAt+idleAfter {
 		d.lasts, d.left = nil, pending{}
 	}
+	if d.unusedAt() != 0 && now >= d.unusedAt() && d.push == nil {
+		d.usedAt = max(d.usedAt, d.flight.lastDue())
+	}
 	if d.unusedAt() != 0 && now >= d.unusedAt() {
 		if d.Keep(out.Listens); d.waiting.len() == 0 {
 			out.Note(Event{Kind: Inactive})
@@ -481,7 +517,7 @@ func (d *Dispatch) rest(now int64, out Outlet) {
 }
 
 // unusedAt is when the consumer will have been unused for too long; 0 while it is in use. A waiting request does not
-// count: its client may have left.
+// count: its client may have left. A pull consumer is in use until its clients have had the time for their messages.
 func (d *Dispatch) unusedAt() int64 {
 	if d.config.InactiveThreshold == 0 || d.push != nil && d.push.bound {
 		return 0

@@ -135,7 +135,7 @@ func (o *outlet) Status(to string, s Status) {
 }
 
 func (o *outlet) Note(e Event) {
-	names := [...]string{"acked", "refused", "terminated", "exhausted", "dead letter of", "pinned", "unpinned", "inactive"}
+	names := [...]string{"acked", "refused", "terminated", "exhausted", "dead letter of", "pinned", "unpinned", "inactive", "resumed"}
 	fmt.Fprintf(o, "  event %s", names[e.Kind])
 	if e.StreamSeq > 0 {
 		fmt.Fprintf(o, " message %d, count %d", e.StreamSeq, e.Count)
@@ -154,3 +154,5 @@ func (o *outlet) NewID() string {
 	o.ids++
 	return fmt.Sprintf("id%d", o.ids)
 }
+
+func (o *outlet) HeaderSize(uint64) int { return len(sizeHeader) }

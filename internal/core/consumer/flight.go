@@ -117,3 +117,13 @@ func (f *flight) lostAfter(due func(*entry) int64) {
 		}
 	}
 }
+
+// lastDue is when the last of the messages in flight is due; 0 if none is.
+func (f *flight) lastDue() (due int64) {
+	for i := range f.entries.len() {
+		if e := f.entries.at(i); e.stage == sent || e.stage == burying {
+			due = max(due, e.due)
+		}
+	}
+	return due
+}

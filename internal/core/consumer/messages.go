@@ -40,6 +40,8 @@ type Outlet interface {
 	// MayDeliver is called at most once in a Run, and only if there is a message to send. If it returns false, the Run
 	// ends early, and the Outlet has to arrange for another one.
 	MayDeliver() bool
+	// HeaderSize is the size of the header with which a message is delivered without its body.
+	HeaderSize(seq uint64) int
 	Status(to string, s Status)
 	// Listens reports whether a client subscribes to a subject.
 	Listens(to string) bool
@@ -60,6 +62,7 @@ const (
 	Pinned                      // Text is the id of the client's pin
 	Unpinned                    // Text is the reason
 	Inactive                    // the consumer was unused for too long: delete it
+	Resumed                     // a pause has run out
 )
 
 type Event struct {

@@ -80,6 +80,7 @@ func (m *model) Deliver(to string, _ uint64, d jsapi.Delivery, _ string) bool {
 
 func (m *model) Status(string, Status) {}
 func (m *model) MayDeliver() bool      { return true }
+func (m *model) HeaderSize(uint64) int { return 0 }
 func (m *model) NewID() string         { return "x" }
 func (m *model) Listens(string) bool   { return true }
 

@@ -138,6 +138,9 @@ func (d *Dispatch) toRequest(now int64, c *candidate, delivery jsapi.Delivery, o
 		r, size := d.waiting.at(i), 0
 		if r.limited {
 			size = d.size(c, &delivery)
+			if d.config.HeadersOnly {
+				size += out.HeaderSize(c.holds) - len(sizeHeader)
+			}
 		}
 		if r.limited && size > r.bytes {
 			out.Status(r.reply, r.rest(tooLarge))
@@ -236,7 +239,8 @@ func (d *Dispatch) endRequests(now int64, out Outlet) {
 }
 
 // refuseImpatient ends requests that do not wait. A request with a time limit waits only for its first message, and not
-// at all if other requests want more messages than there are.
+// at all if other requests want more messages than there are. While max_ack_pending holds messages back, all of them
+// wait: "No Messages" would tell a client that it has drained the consumer.
 func (d *Dispatch) refuseImpatient(now int64, m Messages, out Outlet) {
 	if !d.impatient {
 		return
@@ -253,6 +257,7 @@ func (d *Dispatch) refuseImpatient(now int64, m Messages, out Outlet) {
 		return
 	}
 	left := d.pending(m) + uint64(d.again.len())
+	heldBack := left > 0 && d.full() && now >= d.pausedUntil
 	d.waiting.keep(func(r *request) bool {
 		behind := r.impatient && r.fresh && !r.served && left > 0 && wanted-uint64(r.batch) > left
 		r.fresh = false
@@ -261,7 +266,7 @@ func (d *Dispatch) refuseImpatient(now int64, m Messages, out Outlet) {
 			return true
 		case behind:
 			out.Status(r.reply, Status{Text: requestsPending})
-		case r.gone():
+		case r.gone() && !heldBack:
 			out.Status(r.reply, Status{Text: noMessages})
 		default:
 			return true

@@ -16,6 +16,8 @@ func (o *outlet) Note(e consumer.Event) {
 		p.leader.publishDeadLetter(c, e.StreamSeq, e.Count, e.Text)
 	case consumer.Inactive:
 		p.leader.inactive = append(p.leader.inactive, c)
+	case consumer.Resumed:
+		c.advisePause(false, jsapi.TimeOf(c.State.PausedUntil))
 	default:
 		from := consumer.Origin{Account: p.Tenant.Account.Name, Domain: p.env.Domain, Stream: p.Name, Consumer: c.Name, Groups: c.Saved.Config.PriorityGroups}
 		prefix, advisory := e.Advisory(&from, NewEvent)

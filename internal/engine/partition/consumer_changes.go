@@ -2,6 +2,7 @@ package partition
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"dunlin/internal/core/consumer"
@@ -57,6 +58,9 @@ func (h Handle) PutConsumer(c *jsapi.ConsumerConfig, unnamed, rewind bool, then 
 	command := replica.AppendSet(replica.ConsumerCommand(p.now()), c.Name, &saved)
 	if rewind {
 		command = replica.AppendState(command, c.Name, consumer.AppendReset(nil, old.State.Floor.Stream+1))
+	}
+	if old != nil && h.Config().Retention == jsapi.RetainInterest && !slices.Equal(old.Saved.Config.Filters(), c.Filters()) {
+		command = replica.AppendRelease(command, old.Saved.Config.Filters())
 	}
 	p.leader.changeConsumer(c, command, func() {
 		current := h.Consumer(c.Name)

@@ -241,6 +241,11 @@ func (o *outlet) Deliver(to string, seq uint64, d jsapi.Delivery, pin string) bo
 	return taken || p.out.pub.Refusal == sublist.TooLarge && o.Saved.Config.AckPolicy == jsapi.AckExplicit
 }
 
+func (o *outlet) HeaderSize(seq uint64) int {
+	msg, _, _ := o.p.replica.Store.Load(seq) // Deliver handles an error
+	return len(headersOnly(msg.Header, len(msg.Body)))
+}
+
 func (o *outlet) Status(to string, st consumer.Status) {
 	scope := o.p.Tenant.replyScope()
 	st.Reply, st.Stalled = jsapi.Scoped(st.Reply, scope), jsapi.Scoped(st.Stalled, scope)

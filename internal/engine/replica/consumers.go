@@ -98,6 +98,14 @@ func AppendDelete(command []byte, name string) []byte {
 	return appendPart(command, partDelete, name, nil)
 }
 
+// AppendRelease adds the removal of the messages that match filters and that no consumer of an interest stream needs.
+// It creates a hidden consumer and deletes it again, because replicas of every version then remove the same messages.
+func AppendRelease(command []byte, filters []string) []byte {
+	const name = ".release" // no user can choose it
+	config := &jsapi.ConsumerConfig{Name: name, Direct: true, DeliverPolicy: jsapi.DeliverNew, FilterSubjects: filters, Replicas: 1}
+	return AppendDelete(AppendSet(command, name, &SavedConsumer{Config: config}), name)
+}
+
 // AppendState adds a command of core/consumer.
 func AppendState(command []byte, name string, body []byte) []byte {
 	return appendPart(command, partState, name, body)

@@ -383,5 +383,6 @@ func (c *client) Deliver(_ string, _ uint64, d jsapi.Delivery, _ string) bool {
 func (c *client) Status(string, consumer.Status) {}
 func (c *client) Note(consumer.Event)            {}
 func (c *client) MayDeliver() bool               { return true }
+func (c *client) HeaderSize(uint64) int          { return 0 }
 func (c *client) NewID() string                  { return "x" }
 func (c *client) Listens(string) bool            { return true }

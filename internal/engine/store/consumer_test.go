@@ -31,6 +31,7 @@ func (r *reader) Deliver(_ string, _ uint64, d jsapi.Delivery, _ string) bool {
 func (r *reader) Status(string, consumer.Status) {}
 func (r *reader) Note(consumer.Event)            {}
 func (r *reader) MayDeliver() bool               { return true }
+func (r *reader) HeaderSize(uint64) int          { return 0 }
 func (r *reader) NewID() string                  { return "x" }
 func (r *reader) Listens(string) bool            { return true }
 
