@@ -273,3 +273,21 @@ func TestRestoreAfterDelete(t *testing.T) {
 		t.Error("the meta leader has all streams")
 	})
 }
+
+// TestRestoreSealed: a sealed stream gets its messages back, and stays sealed.
+func TestRestoreSealed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := streamtest.Start(t, disk.NewMem())
+		defer w.Stop()
+		if answer := restoreArchive(w, fmt.Sprintf(asRecorded, `,"sealed":true`), recorded(t, "current.s2")); strings.Contains(answer, `"error"`) {
+			t.Fatal(answer)
+		}
+		var info jsapi.StreamInfo
+		if w.API("STREAM.INFO.S", "", &info); !info.Config.Sealed || !info.Config.DenyPurge || info.State.LastSeq != 17 || info.State.Msgs == 0 {
+			t.Errorf("restored as %+v", info)
+		}
+		if answer := w.Call("s.a", "more"); !strings.Contains(answer, "sealed") {
+			t.Error(answer)
+		}
+	})
+}

@@ -2,6 +2,7 @@ package jsapi
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"strconv"
@@ -137,7 +138,7 @@ func (c *ConsumerConfig) Destinations(stream string) []Destination {
 func (c *StreamConfig) Destinations(api string) []Destination {
 	list := appendDestination(nil, c.Name, Destination{Setting: MetaDeadLetter, Subject: c.Metadata[MetaDeadLetter]})
 	if r := c.Republish; r != nil {
-		list = appendDestination(list, c.Name, Destination{Setting: "republish", Subject: transformPattern(r.Destination)})
+		list = appendDestination(list, c.Name, Destination{Setting: "republish", Subject: transformPattern(cmp.Or(c.implicitRepublish(), r.Destination))})
 	}
 	list = c.Mirror.appendDestinations(list, "mirror", api)
 	for i, s := range c.Sources {

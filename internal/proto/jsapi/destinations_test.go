@@ -60,3 +60,23 @@ func TestOnlyTheStreamsOfMQTTUseItsSubjects(t *testing.T) {
 		}
 	}
 }
+
+// TestImplicitRepublish: behind a transform, ">" stands for the stored subjects, also for the user's permissions.
+func TestImplicitRepublish(t *testing.T) {
+	config := func(subjects ...string) *StreamConfig {
+		return &StreamConfig{
+			Name: "S", Subjects: subjects, SubjectTransform: &SubjectTransform{Source: "a.>", Destination: "c.>"}, Republish: &Republish{Destination: ">"},
+		}
+	}
+	scope := &StreamScope{Others: streamMap{}, Transform: func(string, string) error { return nil }}
+	c := config("a.>")
+	if got := c.Destinations(Prefix("")); len(got) != 1 || got[0].Subject != "c.>" {
+		t.Errorf("the destinations are %+v", got)
+	}
+	if err := CheckStreamAlone(c, scope); err != nil || *c.Republish != (Republish{Source: "c.>", Destination: "c.>"}) {
+		t.Errorf("the stream republishes %+v: %v", c.Republish, err)
+	}
+	if CheckStreamAlone(config("a.>", "b"), scope) == nil {
+		t.Error("b would be republished to itself")
+	}
+}

@@ -2,6 +2,7 @@ package jsapi
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"reflect"
 	"slices"
@@ -66,10 +67,18 @@ func CheckStream(c *StreamConfig, scope *StreamScope) *Error {
 	if err := first(streamCount(c, scope), applyRules(c, scope)); err != nil {
 		return err
 	}
-	if c.Sealed {
+	if c.Sealed && !scope.Restoring {
 		return invalid("stream configuration for create can not be sealed")
 	}
+	if c.Sealed {
+		c.seal()
+	}
 	return first(mirrorDirect(c, scope), streamAmongOthers(c, scope))
+}
+
+// seal turns off the settings that remove messages.
+func (c *StreamConfig) seal() {
+	c.MaxAge, c.Discard, c.DenyDelete, c.DenyPurge, c.AllowRollup = 0, DiscardNew, true, true, false
 }
 
 // CheckStreamAlone sets the defaults of c and checks the rules that do not depend on anything else.
@@ -90,7 +99,7 @@ func CheckStreamUpdate(c, old *StreamConfig, scope *StreamScope) *Error {
 		return invalid("counter stream cannot use message TTLs")
 	}
 	if c.Sealed && !old.Sealed {
-		c.MaxAge, c.Discard, c.DenyDelete, c.DenyPurge, c.AllowRollup = 0, DiscardNew, true, true, false
+		c.seal()
 	}
 	if c.Mirror != nil {
 		if err := mirrorDirect(c, scope); err != nil {
@@ -367,6 +376,16 @@ func streamSubjects(c *StreamConfig, _ *StreamScope) *Error {
 	return nil
 }
 
+// implicitRepublish returns what a republish from ">" to ">" stands for if a transform renames all of the stream's
+// messages: their stored subjects. Otherwise it returns "".
+func (c *StreamConfig) implicitRepublish() string {
+	r, t := c.Republish, c.SubjectTransform
+	if r.Destination != ">" || cmp.Or(r.Source, ">") != ">" || t == nil || !slices.Equal(c.Subjects, []string{t.Source}) {
+		return ""
+	}
+	return t.Destination
+}
+
 func streamRepublish(c *StreamConfig, scope *StreamScope) *Error {
 	r := c.Republish
 	if r == nil {
@@ -377,6 +396,13 @@ func streamRepublish(c *StreamConfig, scope *StreamScope) *Error {
 			return err
 		}
 		c.Republish = &Republish{">", r.Destination, r.HeadersOnly}
+		r = c.Republish
+	}
+	if stored := c.implicitRepublish(); stored != "" {
+		if err := scope.pedantic("implicit republish based on subject transform"); err != nil {
+			return err
+		}
+		c.Republish = &Republish{stored, stored, r.HeadersOnly}
 		r = c.Republish
 	}
 	for _, s := range c.Subjects {
