@@ -121,7 +121,7 @@ func (d *Dispatch) Update(c *jsapi.ConsumerConfig) {
 		d.flight.lostAfter(func(*entry) int64 { return atOnce })
 	}
 	if c.MaxDeliver > 0 && c.MaxDeliver != before.MaxDeliver {
-		d.withdrawExhausted()
+		d.flight.withdraw(&d.again, c.MaxDeliver)
 	}
 	if changed {
 		d.next, d.left, d.lasts = d.delivered.Stream+1, pending{}, nil
@@ -130,20 +130,6 @@ func (d *Dispatch) Update(c *jsapi.ConsumerConfig) {
 
 // atOnce is a time that has always passed.
 const atOnce = 1
-
-// withdrawExhausted takes the messages that have had all their deliveries out of the queue for redelivery. The next Run
-// gives them up.
-func (d *Dispatch) withdrawExhausted() {
-	d.again.keep(func(seq *uint64) bool {
-		e := d.flight.find(*seq)
-		if e == nil || e.stage != queued || int(e.count) < d.config.MaxDeliver {
-			return true
-		}
-		e.stage, e.due = sent, atOnce
-		d.flight.watch(e.due)
-		return false
-	})
-}
 
 // Pause stops deliveries until a time. A time in the past resumes them.
 func (d *Dispatch) Pause(until int64) { d.pausedUntil, d.paused = until, false }

@@ -127,3 +127,16 @@ func (f *flight) lastDue() (due int64) {
 	}
 	return due
 }
+
+// withdraw takes the messages that have had all their deliveries out of the queue again, and makes them due.
+func (f *flight) withdraw(again *queue[uint64], deliveries int) {
+	again.keep(func(seq *uint64) bool {
+		e := f.find(*seq)
+		if e == nil || e.stage != queued || int(e.count) < deliveries {
+			return true
+		}
+		e.stage, e.due = sent, atOnce
+		f.watch(e.due)
+		return false
+	})
+}

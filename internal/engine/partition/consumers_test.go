@@ -120,3 +120,48 @@ func TestResetReleasesAckedJobs(t *testing.T) {
 	}
 	wantMessages(w, "S")
 }
+
+// TestNarrowerFilterReleasesMessages: an interest stream keeps only what some consumer still wants, also after a replay.
+func TestNarrowerFilterReleasesMessages(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := streamtest.Start(t, disk.NewMem())
+		w.API("STREAM.CREATE.S", `{"name":"S","subjects":["s.*"],"retention":"interest"}`, nil)
+		filter := func(name, to string) {
+			w.API("CONSUMER.CREATE.S."+name, fmt.Sprintf(`{"stream_name":"S","config":{"durable_name":%q,"ack_policy":"explicit","filter_subject":%q}}`, name, to), nil)
+		}
+		filter("c", "s.*")
+		filter("other", "s.2")
+		for i := range 5 {
+			w.Call(fmt.Sprint("s.", i), "job")
+		}
+		filter("c", "s.1")
+		for range 2 {
+			var info jsapi.StreamInfo
+			if w.API("STREAM.INFO.S", "", &info); info.State.Msgs != 2 || info.State.FirstSeq != 2 || info.State.Consumers != 2 {
+				t.Errorf("the stream has %+v, want messages 2 and 3, and two consumers", info.State)
+			}
+			fs := w.FS.Kill()
+			w.Stop()
+			w = streamtest.Start(t, fs)
+		}
+		w.Stop()
+	})
+}
+
+// TestHeadersCountTowardsMaxBytes: with headers_only, a request gets no more bytes than it has asked for.
+func TestHeadersCountTowardsMaxBytes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := streamtest.Start(t, disk.NewMem())
+		defer w.Stop()
+		w.API("STREAM.CREATE.S", `{"name":"S","subjects":["s"]}`, nil)
+		w.API("CONSUMER.CREATE.S.c", `{"stream_name":"S","config":{"durable_name":"c","ack_policy":"explicit","headers_only":true}}`, nil)
+		w.Publish("s", "Long: "+strings.Repeat("x", 500), "job")
+		for delivered, limit := range []int{500, 700} {
+			w.Call("$JS.API.CONSUMER.MSG.NEXT.S.c", fmt.Sprintf(`{"no_wait":true,"max_bytes":%d}`, limit))
+			var info jsapi.ConsumerResponse
+			if w.API("CONSUMER.INFO.S.c", "", &info); info.NumAckPending != delivered {
+				t.Errorf("with max_bytes %d, %d messages are delivered", limit, info.NumAckPending)
+			}
+		}
+	})
+}
