@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"dunlin/internal/engine/consensus"
+	"dunlin/internal/proto/jsapi"
 	"dunlin/internal/proto/sysapi"
 	"dunlin/internal/testkit/streamtest"
 )
@@ -64,6 +65,33 @@ func TestHealthAfterARestart(t *testing.T) {
 		}
 		if g := w.Engine.Raftz("A", "")["A"][s.RaftGroup]; g == nil || g.Size != 3 || len(g.Peers) != 2 || g.Leader == "" || g.Term == 0 {
 			t.Errorf("%+v", g)
+		}
+	})
+}
+
+// TestFollowersDescribeConsumers: monitoring asks every server, whether the stream is busy or idle.
+func TestFollowersDescribeConsumers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := streamtest.NewCluster(t)
+		f.Create(`{"name":"S","subjects":["s"],"num_replicas":3}`)
+		f.Request("$JS.API.CONSUMER.CREATE.S.c", `{"stream_name":"S","config":{"durable_name":"c","ack_policy":"explicit","ack_wait":3600000000000}}`)
+		for range 3 {
+			f.Request("s", "job")
+		}
+		f.Request("$JS.API.CONSUMER.MSG.NEXT.S.c", "1")
+		for _, after := range []time.Duration{time.Second, 5 * time.Minute} {
+			time.Sleep(after)
+			for self, w := range f.All() {
+				var j sysapi.Jsz
+				w.Engine.Jsz(&sysapi.JszQuery{Accounts: true, Streams: true, Consumers: true, Limit: 10}, &j)
+				account := j.AccountDetails[0]
+				if list := account.Streams[0].Consumers; len(list) != 1 || list[0].NumAckPending != 1 || list[0].NumPending != 2 {
+					t.Errorf("after %v, server %d lists %s", after, self, jsapi.Encode(list))
+				}
+				if w.Engine.Health(account.Name, "S", "c") != nil || w.Engine.Health(account.Name, "S", "other") == nil {
+					t.Errorf("after %v, the health of server %d does not tell the consumer from a missing one", after, self)
+				}
+			}
 		}
 	})
 }

@@ -5,8 +5,10 @@ import (
 	"strings"
 	"time"
 
+	"dunlin/internal/core/consumer"
 	"dunlin/internal/core/meta"
 	"dunlin/internal/engine/peerrpc"
+	"dunlin/internal/engine/replica"
 	"dunlin/internal/proto/jsapi"
 	"dunlin/internal/proto/sysapi"
 )
@@ -64,11 +66,8 @@ func (p *Partition) detail() *sysapi.JszStream {
 		Name: p.Name, Created: i.Created, Cluster: &jsapi.ClusterInfo{Leader: p.env.Server}, Config: p.Assignment().Config,
 		State: i.State, Mirror: i.Mirror, Sources: i.Sources,
 	}
-	if p.leader == nil { // only the leader knows the state of the consumers
-		return d
-	}
-	for _, c := range p.leader.consumers() {
-		ci := c.Info(false)
+	for _, c := range p.replica.Consumers.ByName {
+		ci := describeConsumer(p, c)
 		if c.Saved.Config.Direct {
 			d.DirectConsumers = append(d.DirectConsumers, ci)
 		} else {
@@ -81,11 +80,32 @@ func (p *Partition) detail() *sysapi.JszStream {
 	return d
 }
 
-// HasConsumer reports whether clients can use a consumer.
-func (p *Partition) HasConsumer(consumer string) bool {
-	p.inbox.mu.Lock()
-	defer p.inbox.mu.Unlock()
-	return p.inbox.known[consumer] != nil
+// describeConsumer is for monitoring. A follower knows the positions as far as they are in the log.
+func describeConsumer(p *Partition, of *replica.Consumer) *jsapi.ConsumerInfo {
+	c, led := of.Led.(*Consumer)
+	if led {
+		return c.Info(false)
+	}
+	c = &Consumer{Consumer: of, p: p}
+	c.dispatch = consumer.NewDispatch(p.replica.Machine.Config(), of.Saved.Config, &of.State, p.replica.Store, p.now())
+	i := c.Info(false)
+	i.IdleReason = "" // it depends on clients, which only the leader sees
+	return i
+}
+
+// HasConsumer reports whether this replica has a consumer. It does not wake an idle stream.
+func (p *Partition) HasConsumer(name string) bool {
+	if d := p.checkpointer.idleDetail.Load(); d != nil {
+		return slices.ContainsFunc(slices.Concat(d.Consumers, d.DirectConsumers), func(c *jsapi.ConsumerInfo) bool { return c.Name == name })
+	}
+	found := make(chan bool, 1)
+	p.enqueue(nil, op{passive: true, anywhere: true, run: func() { found <- p.replica.Consumers.ByName[name] != nil }, refuse: func(*jsapi.Error) { found <- false }})
+	select {
+	case has := <-found:
+		return has
+	case <-p.env.Tasks.Context().Done():
+		return false
+	}
 }
 
 // ConsumersBeyond names the consumers whose configuration exceeds limits.
