@@ -87,7 +87,7 @@ func (l *Log) fitSuccessor() (next Node) {
 	g.raft.WithProgress(func(id uint64, _ raft.ProgressType, p tracker.Progress) {
 		n := Node(id)
 		ready := p.Match+successorLacks >= commit && l.isUp(n) && time.Since(l.heard[n].at) < successorHeard
-		if n != l.self && ready && p.Match > most && slices.Contains(g.members.Voters, n) && !l.isUnfit(n) {
+		if n != l.self && ready && g.outranks(n, p.Match, next, most) && slices.Contains(g.members.Voters, n) && !l.isUnfit(n) {
 			next, most = n, p.Match
 		}
 	})

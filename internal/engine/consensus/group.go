@@ -217,11 +217,17 @@ func (g *Group) Transfer(to Node) (Effects, error) {
 func (g *Group) Successor() (next Node) {
 	most := uint64(0)
 	g.raft.WithProgress(func(id uint64, _ raft.ProgressType, p tracker.Progress) {
-		if Node(id) != g.self && p.RecentActive && p.Match > most && slices.Contains(g.members.Voters, Node(id)) {
+		if Node(id) != g.self && p.RecentActive && g.outranks(Node(id), p.Match, next, most) && slices.Contains(g.members.Voters, Node(id)) {
 			next, most = Node(id), p.Match
 		}
 	})
 	return next
+}
+
+// outranks reports whether n, whose log matches up to index, is a better successor than best. Among equals, the next
+// number after this server's wins, so that repeated hand-overs reach every replica.
+func (g *Group) outranks(n Node, index uint64, best Node, bestIndex uint64) bool {
+	return index > bestIndex || index == bestIndex && best != 0 && n-g.self < best-g.self // the differences wrap around
 }
 
 // Leader is the server that leads, as far as this one knows; 0 for none.

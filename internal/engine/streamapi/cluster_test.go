@@ -211,3 +211,21 @@ func TestReplicatedMax(t *testing.T) {
 		f.Create(`{"name":"MORE","subjects":["more"],"num_replicas":3}`)
 	})
 }
+
+// TestStepDownsReachEveryReplica: operators repeat the command until a certain server leads.
+func TestStepDownsReachEveryReplica(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := streamtest.NewCluster(t)
+		f.Create(`{"name":"S","subjects":["s"],"num_replicas":3}`)
+		led := map[string]bool{}
+		for range 3 {
+			time.Sleep(2 * time.Second)
+			f.ExpectError("STREAM.LEADER.STEPDOWN.S", ``, `"success":true`)
+			time.Sleep(time.Second)
+			led[f.ClusterInfo("S").Leader] = true
+		}
+		if len(led) != 3 {
+			t.Errorf("only %v have led", led)
+		}
+	})
+}
