@@ -1,6 +1,8 @@
 package system
 
 import (
+	"slices"
+
 	"dunlin/internal/ops/monitor"
 	"dunlin/internal/proto/sysapi"
 )
@@ -54,20 +56,26 @@ func (s *System) statsz() sysapi.Statsz {
 	return out
 }
 
-// gatewayStats has one entry for each other cluster that is connected.
+// gatewayStats has one entry for each other cluster that is connected. A pool of connections counts as one.
 func gatewayStats(all []monitor.Gateway) (list []sysapi.GatewayStat) {
-	for _, out := range all {
-		if !out.Outbound {
+	for _, first := range all {
+		if !first.Outbound || slices.ContainsFunc(list, func(st sysapi.GatewayStat) bool { return st.Name == first.Cluster }) {
 			continue
 		}
-		st := sysapi.GatewayStat{ID: out.Conn.Cid, Name: out.Cluster, Sent: sysapi.MsgBytes{Msgs: out.Conn.OutMsgs, Bytes: out.Conn.OutBytes}}
-		for _, in := range all {
-			if !in.Outbound && in.Cluster == out.Cluster {
-				st.Inbound++
-				st.Received.Msgs += in.Conn.InMsgs
-				st.Received.Bytes += in.Conn.InBytes
+		st, servers := sysapi.GatewayStat{ID: first.Conn.Cid, Name: first.Cluster}, map[string]bool{}
+		for _, g := range all {
+			switch {
+			case g.Cluster != st.Name:
+			case g.Outbound:
+				st.Sent.Msgs += g.Conn.OutMsgs
+				st.Sent.Bytes += g.Conn.OutBytes
+			default:
+				servers[g.Conn.Name] = true
+				st.Received.Msgs += g.Conn.InMsgs
+				st.Received.Bytes += g.Conn.InBytes
 			}
 		}
+		st.Inbound = len(servers)
 		list = append(list, st)
 	}
 	return list
