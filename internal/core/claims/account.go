@@ -18,6 +18,9 @@ type Account struct {
 	strict      bool // only signing keys may sign users
 }
 
+// Provisional reports whether the account has no JWT yet; see Trust.Provisional.
+func (a *Account) Provisional() bool { return a.Text == "" }
+
 // Expired reports whether the account has expired.
 func (a *Account) Expired(now time.Time) bool { return expired(&a.ClaimsData, now) }
 

@@ -3,6 +3,7 @@ package claims
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -88,6 +89,12 @@ func (t *Trust) Account(text string) (*Account, error) {
 		return nil, fmt.Errorf("the default permissions of account %s (%q) cannot be used: %w", c.Subject, c.Name, err)
 	}
 	return a, nil
+}
+
+// Provisional returns an account whose JWT is not known yet. It has no limits and no signing keys, so only users that
+// its own key has signed can log in, and none if an operator requires signing keys.
+func (t *Trust) Provisional(id string) *Account {
+	return &Account{AccountClaims: jwt.NewAccountClaims(id), strict: slices.Contains(slices.Collect(maps.Values(t.issuers)), true)}
 }
 
 // ErrUntrusted is the reason for refusing an account that no trusted operator has signed.

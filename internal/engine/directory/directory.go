@@ -35,6 +35,8 @@ type Config struct {
 	Resolver resolver.Resolver
 	Timeout  time.Duration // for everything that one account requires
 	Pinned   []string      // the only accounts that users may log in to; none = all
+	// Bootstrap is the system account, if accounts are pushed to this server. Its users can log in before its JWT is known.
+	Bootstrap string
 }
 
 // Directory manages the accounts that are in use.
@@ -129,7 +131,7 @@ func (d *Directory) Find(ctx context.Context, id string) (*claims.Account, error
 		return nil, err
 	}
 	a := d.Current(id)
-	if a != nil && a.Expired(time.Now()) {
+	if a != nil && (a.Expired(time.Now()) || a.Provisional()) {
 		a = d.refreshExpired(ctx, a)
 	}
 	if a != nil {
@@ -267,6 +269,11 @@ func (d *Directory) fetchOne(ctx context.Context, c *Config, id string) (*claims
 	}
 	text, err := c.Resolver.Fetch(ctx, id)
 	switch {
+	case errors.Is(err, resolver.ErrUnknown) && id == c.Bootstrap:
+		if known := d.Current(id); known != nil { // a lost file must not lift its revocations and limits
+			return known, nil
+		}
+		return c.Trust.Provisional(id), nil
 	case errors.Is(err, resolver.ErrUnknown):
 		return nil, fmt.Errorf("account %s: %w", id, err)
 	case err != nil:

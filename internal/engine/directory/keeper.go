@@ -289,7 +289,7 @@ func (d *Directory) take(id, text string, store func(*claims.Account) (used bool
 	}
 }
 
-// refreshExpired looks for a new JWT of an expired account, but not too often.
+// refreshExpired looks for a new JWT of an expired or provisional account, but not too often.
 func (d *Directory) refreshExpired(ctx context.Context, a *claims.Account) *claims.Account {
 	d.mu.Lock()
 	waiting := d.mayLoad(a.Subject)

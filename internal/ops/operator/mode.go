@@ -92,6 +92,9 @@ func (m *Mode) directoryConfig(opts *config.Options) (c directory.Config, err er
 	if len(o.Pinned) > 0 {
 		c.Pinned = append([]string{opts.SystemAccount}, o.Pinned...)
 	}
+	if o.Resolver.Type == config.ResolverFull {
+		c.Bootstrap = opts.SystemAccount
+	}
 	c.Resolver, err = m.resolver(o, c.Trust)
 	return c, err
 }
@@ -161,6 +164,8 @@ func (m *Mode) Start(opts *config.Options) error {
 	}
 	if err := m.Directory.Load(m.Group.Context(), opts.SystemAccount); err != nil {
 		m.Log.Warn("The JWT of the system account is missing, and none of its users can log in: " + err.Error())
+	} else if a := m.Directory.Current(opts.SystemAccount); a != nil && a.Provisional() {
+		m.Log.Warn("The JWT of the system account is missing. Until it is pushed or another server has it, only users that the account's own key has signed can log in")
 	}
 	return nil
 }
