@@ -61,6 +61,10 @@ func (p *loginPolicy) derive(cfg client.Config) *client.Config {
 func (l *listener) compilePolicy(r *rules, block string, t *TLS, auth *authn.Config) (p *loginPolicy, err error) {
 	p = &loginPolicy{auth: r.auth}
 	old := cmp.Or(l.policy.Load(), &loginPolicy{})
+	if t != nil && t == r.opts.TLS && r.opts.AllowNonTLS { // behind a proxy that does TLS, it needs no certificate
+		optional := *t
+		optional.ClientOnly, t = true, &optional
+	}
 	if p.tls, p.pins, err = r.listenerTLS(block, ocsp.Client, t, old.tls); err != nil {
 		return nil, err
 	}
