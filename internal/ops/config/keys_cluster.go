@@ -109,6 +109,7 @@ func setRoutes(r *reader, c *Cluster, v *conflang.Value) {
 			r.warn(item.Pos, "an entry of cluster.routes has no host and is left out; expected the form nats://host:port")
 			continue
 		}
+		r.warnOfVariable(item.Pos, u)
 		c.Routes = append(c.Routes, u)
 	}
 }

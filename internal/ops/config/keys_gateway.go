@@ -42,9 +42,10 @@ var remoteGatewayKeys = schema{title: "gateway.gateways", keys: []*key{
 		close: closeLinkTLS(func(ctx any) **tlsconf.Options { return &ctx.(*RemoteGateway).TLS })},
 }}
 
-func setRemoteURLs(_ *reader, r *RemoteGateway, v *conflang.Value) {
+func setRemoteURLs(rd *reader, r *RemoteGateway, v *conflang.Value) {
 	for _, s := range strs(v) {
 		if u, err := serverURL(s); err == nil { // checkURLs has refused others
+			rd.warnOfVariable(v.Pos, u)
 			r.URLs = append(r.URLs, u)
 		}
 	}

@@ -61,6 +61,7 @@ var leafRemoteKeys = schema{title: "leafnodes.remotes", keys: []*key{
 			if err != nil {
 				continue // checkURLs has refused it
 			}
+			r.warnOfVariable(e.Value.Pos, u)
 			remote.URLs = append(remote.URLs, u)
 		}
 	}},

@@ -2,7 +2,10 @@ package config
 
 import (
 	"net/url"
+	"regexp"
 	"strings"
+
+	"dunlin/internal/proto/conflang"
 )
 
 // serverURL reads the URL of a server. A password may stand in it as it is: with ?, #,
@@ -40,4 +43,17 @@ func unescaped(s string) string {
 		return plain
 	}
 	return s
+}
+
+var variableName = regexp.MustCompile(`^[A-Z_][A-Z0-9_]*$`)
+
+// warnOfVariable warns about a $NAME in the credentials of u, which is sent as it is. It ignores other text that begins
+// with "$", because the warning would show a password.
+func (r *reader) warnOfVariable(at conflang.Pos, u *url.URL) {
+	password, _ := u.User.Password()
+	for _, text := range []string{u.User.Username(), password} {
+		if name, ok := strings.CutPrefix(text, "$"); ok && variableName.MatchString(name) {
+			r.warn(at, "$%s in a URL is sent as it is; write ${%[1]s} to use the variable", name)
+		}
+	}
 }
