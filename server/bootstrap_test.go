@@ -1,6 +1,8 @@
 package server_test
 
 import (
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -46,4 +48,21 @@ func TestSystemAccountWithoutJWT(t *testing.T) {
 	}
 	testkit.Connect(t, s, delegate.Option())
 	refused("a revoked user", former)
+}
+
+// TestSystemAccountWithDamagedJWT: the JWT in the file may have revoked the user, so the server is not a new one.
+func TestSystemAccountWithDamagedJWT(t *testing.T) {
+	t.Parallel()
+	op, dir := testkit.NewOperator(t, nil), t.TempDir()
+	system := op.Account("SYS")
+	if err := os.WriteFile(filepath.Join(dir, system.ID+".jwt"), []byte(system.JWT()[:100]), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	o := testkit.OperatorOptions(op)
+	o.SystemAccount, o.Operator.Resolver = system.ID, config.Resolver{Type: config.ResolverFull, Dir: dir}
+	s := testkit.Start(t, o)
+	if nc, err := nats.Connect(s.ClientURL(), system.User("former", nil).Option()); err == nil {
+		nc.Close()
+		t.Error("a user can log in")
+	}
 }

@@ -273,6 +273,9 @@ func (d *Directory) fetchOne(ctx context.Context, c *Config, id string) (*claims
 		if known := d.Current(id); known != nil { // a lost file must not lift its revocations and limits
 			return known, nil
 		}
+		if f, ok := c.Resolver.(*resolver.Folder); ok && f.HasFile(id) {
+			return nil, fmt.Errorf("account %s: its file cannot be used; restore or remove it: %w", id, err)
+		}
 		return c.Trust.Provisional(id), nil
 	case errors.Is(err, resolver.ErrUnknown):
 		return nil, fmt.Errorf("account %s: %w", id, err)

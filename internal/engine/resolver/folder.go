@@ -174,6 +174,12 @@ func (f *Folder) Get(id string) (string, error) {
 	return string(text), nil
 }
 
+// HasFile reports whether an account may have a file, even one that is damaged or cannot be read.
+func (f *Folder) HasFile(id string) bool {
+	_, err := f.read(id)
+	return !errors.Is(err, fs.ErrNotExist)
+}
+
 // ErrOlder refuses an update by a JWT that was issued before the current one.
 var ErrOlder = errors.New("the account has a JWT that was issued later")
 
