@@ -138,6 +138,8 @@ func (v *validation) ports() {
 		v.fail("https_port", "https needs a certificate; expected a tls block with cert_file and key_file")
 	case o.TLS != nil && !o.TLS.Shows() && o.TLS.KeyFile == "" && !o.AllowNonTLS:
 		v.fail("tls", "tls has no certificate, and no client could connect; expected cert_file and key_file, or allow_non_tls behind a proxy that does TLS")
+	case o.TLS != nil && !o.TLS.Shows() && o.TLS.KeyFile == "" && o.TLS.HandshakeFirst && o.TLS.HandshakeFirstFallback == 0:
+		v.fail("tls", "tls has handshake_first but no certificate, and no client could connect; expected cert_file and key_file")
 	}
 	if o.TLS != nil && o.TLS.CheckKnownURLs {
 		v.fail("tls", "verify_cert_and_check_known_urls is for routes and gateways only; expected verify or verify_and_map for clients")
