@@ -88,6 +88,9 @@ func TestFollowersDescribeConsumers(t *testing.T) {
 				if list := account.Streams[0].Consumers; len(list) != 1 || list[0].NumAckPending != 1 || list[0].NumPending != 2 {
 					t.Errorf("after %v, server %d lists %s", after, self, jsapi.Encode(list))
 				}
+				if after == time.Second && len(w.Engine.Partition(account.Name, "S").Detail(false).Consumers) > 0 {
+					t.Errorf("server %d describes consumers that were not requested", self)
+				}
 				if w.Engine.Health(account.Name, "S", "c") != nil || w.Engine.Health(account.Name, "S", "other") == nil {
 					t.Errorf("after %v, the health of server %d does not tell the consumer from a missing one", after, self)
 				}

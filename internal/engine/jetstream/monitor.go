@@ -140,7 +140,7 @@ func (e *Engine) accountDetail(t *partition.Tenant, q *sysapi.JszQuery, limit in
 		if q.Led && !p.IsLeader() {
 			continue
 		}
-		d := filterDetail(p.Detail(), q)
+		d := filterDetail(p.Detail(q.Consumers || q.DirectConsumers), q)
 		d.Refused = p.Refused()
 		if c := p.ClusterInfo(); c != nil { // it can change while the stream is idle
 			d.Cluster = c

@@ -85,7 +85,7 @@ func (cp *checkpointer) Postponed(err error, replayed bool) {
 // becomeIdle closes the files of an idle stream. Its consumers stay.
 func (cp *checkpointer) becomeIdle() {
 	p := cp.p
-	cp.idleDetail.Store(p.detail())
+	cp.idleDetail.Store(p.detail(true))
 	if l := p.leader; l != nil {
 		l.orphans.stop()
 		l.spare, l.ready = nil, nil

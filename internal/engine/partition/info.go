@@ -42,13 +42,14 @@ func (p *Partition) info(versioned bool) *jsapi.StreamInfo {
 	return i
 }
 
-// Detail returns the state of a stream. It does not wake an idle one.
-func (p *Partition) Detail() *sysapi.JszStream {
+// Detail returns the state of a stream. It does not wake an idle one. Unless consumers is set, it may leave them out:
+// a follower has to count the pending messages of each, and applies no commands meanwhile.
+func (p *Partition) Detail(consumers bool) *sysapi.JszStream {
 	if d := p.checkpointer.idleDetail.Load(); d != nil {
 		return d
 	}
 	answer := make(chan *sysapi.JszStream, 1)
-	p.enqueue(nil, op{passive: true, anywhere: true, run: func() { answer <- p.detail() }, refuse: func(err *jsapi.Error) {
+	p.enqueue(nil, op{passive: true, anywhere: true, run: func() { answer <- p.detail(consumers) }, refuse: func(err *jsapi.Error) {
 		answer <- &sysapi.JszStream{Name: p.Name, Created: p.Assignment().Created, Config: p.Assignment().Config, Stopped: err.Error()}
 	}})
 	select {
@@ -60,11 +61,14 @@ func (p *Partition) Detail() *sysapi.JszStream {
 }
 
 // detail returns everything that monitoring may show about a stream. It runs in the loop.
-func (p *Partition) detail() *sysapi.JszStream {
+func (p *Partition) detail(consumers bool) *sysapi.JszStream {
 	i := p.info(false)
 	d := &sysapi.JszStream{
 		Name: p.Name, Created: i.Created, Cluster: &jsapi.ClusterInfo{Leader: p.env.Server}, Config: p.Assignment().Config,
 		State: i.State, Mirror: i.Mirror, Sources: i.Sources,
+	}
+	if !consumers {
+		return d
 	}
 	for _, c := range p.replica.Consumers.ByName {
 		ci := describeConsumer(p, c)
