@@ -118,7 +118,9 @@ func (g *Group) ReconcileMembers(want []meta.ReplicaRef, intact func() bool) (do
 		}
 	}
 	step := placement.Next(list, members, uint64(status.Leader))
+	unfit := slices.ContainsFunc(status.Replicas, func(r consensus.ReplicaStatus) bool { return uint64(r.Replica) == step.HandOver && r.Unfit })
 	switch {
+	case unfit: // it would hand back at once, and the changes of leader would keep interrupting its repair
 	case step.HandOver != 0 && p.env.Net.GatewaysStall(servers[consensus.Node(step.HandOver)]):
 	case step.HandOver != 0:
 		p.Do(func() {
