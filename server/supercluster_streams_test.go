@@ -87,3 +87,37 @@ func answersOnce(t *testing.T, s *testkit.Server, calls ...string) {
 		}
 	}
 }
+
+// TestMirrorServesItsCluster: direct gets are answered by the origin in its own cluster, and by a mirror in another.
+func TestMirrorServesItsCluster(t *testing.T) {
+	t.Parallel()
+	u := topo.StartSupercluster(t, 2, 2, func(_, _ int, o *server.Options) { o.JetStream, o.StoreDir = true, t.TempDir() })
+	u.WaitForGateways(t)
+	js, of := testkit.JetStream(t, u[0][0]), &jetstream.StreamSource{Name: "O"}
+	for _, config := range []jetstream.StreamConfig{
+		{Name: "O", AllowDirect: true, Placement: &jetstream.Placement{Cluster: "A"}},
+		{Name: "NEAR", Mirror: of, Placement: &jetstream.Placement{Cluster: "A"}},
+		{Name: "FAR", Mirror: of, Placement: &jetstream.Placement{Cluster: "B"}},
+	} {
+		testkit.Eventually(t, config.Name+" is created", func() bool {
+			_, err := js.CreateStream(t.Context(), config)
+			return err == nil
+		})
+	}
+	testkit.Must[*jetstream.PubAck](t)(js.Publish(t.Context(), "O", []byte("x")))
+	for c, want := range []string{"O", "FAR"} {
+		for _, s := range u[c] {
+			nc := testkit.JetStream(t, s).Conn()
+			answers := func() bool {
+				m, err := nc.Request("$JS.API.DIRECT.GET.O", []byte(`{"seq":1}`), testkit.Patience)
+				return err == nil && m.Header.Get("Nats-Stream") == want
+			}
+			testkit.Eventually(t, want+" answers on "+s.Name(), answers)
+			for range 20 {
+				if !answers() {
+					t.Fatalf("on %s, not every answer comes from %s", s.Name(), want)
+				}
+			}
+		}
+	}
+}

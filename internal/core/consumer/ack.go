@@ -94,7 +94,7 @@ func (d *Dispatch) done(seq uint64, e *entry) {
 	case e != nil:
 		d.settle(e)
 		d.flight.held = d.flight.held && d.flight.live > 0
-	case d.config.AckPolicy == jsapi.AckExplicit && (d.retains || d.dead.has(seq)):
+	case d.config.AckPolicy == jsapi.AckExplicit && (d.stream.Retains() || d.dead.has(seq)):
 		// It had all its deliveries. Now the stream may remove it.
 		d.dead = d.dead.without(ranges{{seq, seq}})
 		d.report.acked = append(d.report.acked, seq)

@@ -19,11 +19,10 @@ const postponeFor = int64(250 * time.Millisecond)
 // Dispatch is the part of a consumer that runs on its leader: the clients that wait for messages, and the messages in
 // flight.
 type Dispatch struct {
-	stream    *jsapi.StreamConfig
+	stream    *jsapi.StreamConfig // changes in place
 	config    *jsapi.ConsumerConfig
 	filters   []string
 	inherited bool // there was another leader before: clients may acknowledge messages that are unknown here
-	retains   bool // the stream keeps messages until they are acknowledged
 	sample    uint8
 	sampled   uint8 // an acknowledgement is measured each time this reaches 100
 	prefix    uint16
@@ -83,7 +82,7 @@ type replay struct {
 // NewDispatch starts leading a consumer. Clients that have received messages may still acknowledge them, within the
 // normal time since the delivery.
 func NewDispatch(stream *jsapi.StreamConfig, c *jsapi.ConsumerConfig, s *State, m Messages, now int64) *Dispatch {
-	d := &Dispatch{stream: stream, retains: stream.Retention != jsapi.RetainLimits, usedAt: now, prefix: uint16(len(jsapi.AckPrefix(stream.Name, c.Name)))}
+	d := &Dispatch{stream: stream, usedAt: now, prefix: uint16(len(jsapi.AckPrefix(stream.Name, c.Name)))}
 	d.configure(c)
 	d.Restart(s, m, now)
 	d.inherited = true
@@ -425,7 +424,7 @@ func (d *Dispatch) onItsWay(now int64, c *candidate) {
 	switch d.config.AckPolicy {
 	case jsapi.AckNone:
 		d.flight.floor = d.delivered
-		if d.retains {
+		if d.stream.Retains() {
 			d.report.acked = append(d.report.acked, c.Seq)
 		}
 		return

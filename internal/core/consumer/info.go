@@ -30,6 +30,12 @@ func (d *Dispatch) Why(now int64, m Messages) string {
 
 // Info fills in what the consumer knows about itself.
 func (d *Dispatch) Info(now int64, m Messages, info *jsapi.ConsumerInfo) {
+	Describe(d, now, m, info)
+	info.NumPending, info.IdleReason = d.pending(m)+uint64(d.flight.parked), d.Why(now, m)
+}
+
+// Describe is Info without the parts for which the messages that are left have to be counted.
+func Describe(d *Dispatch, now int64, m Messages, info *jsapi.ConsumerInfo) {
 	floor := d.floor()
 	info.Config = d.config
 	info.Delivered = jsapi.SequenceInfo{Consumer: d.delivered.Consumer, Stream: d.delivered.Stream, Last: when(d.deliveredAt)}
@@ -42,12 +48,10 @@ func (d *Dispatch) Info(now int64, m Messages, info *jsapi.ConsumerInfo) {
 	}
 	info.OldestUnacked = d.oldest(m)
 	info.NumWaiting = d.waiting.len()
-	info.NumPending = d.pending(m) + uint64(d.flight.parked)
 	info.PushBound = d.push != nil && d.push.bound
 	if now < d.pausedUntil {
 		info.Paused, info.PauseRemaining = true, time.Duration(d.pausedUntil-now)
 	}
-	info.IdleReason = d.Why(now, m)
 	if groups := d.config.PriorityGroups; len(groups) > 0 {
 		state := jsapi.PriorityGroupState{Group: groups[0]}
 		if d.pin != nil && d.pin.id != "" {

@@ -81,19 +81,24 @@ func TestFollowersDescribeConsumers(t *testing.T) {
 		f.Request("$JS.API.CONSUMER.MSG.NEXT.S.c", "1")
 		for _, after := range []time.Duration{time.Second, 5 * time.Minute} {
 			time.Sleep(after)
+			pending := uint64(0)
 			for self, w := range f.All() {
 				var j sysapi.Jsz
 				w.Engine.Jsz(&sysapi.JszQuery{Accounts: true, Streams: true, Consumers: true, Limit: 10}, &j)
 				account := j.AccountDetails[0]
-				if list := account.Streams[0].Consumers; len(list) != 1 || list[0].NumAckPending != 1 || list[0].NumPending != 2 {
-					t.Errorf("after %v, server %d lists %s", after, self, jsapi.Encode(list))
+				if list := account.Streams[0].Consumers; len(list) != 1 || list[0].NumAckPending != 1 {
+					t.Fatalf("after %v, server %d lists %s", after, self, jsapi.Encode(list))
 				}
+				pending += account.Streams[0].Consumers[0].NumPending
 				if after == time.Second && len(w.Engine.Partition(account.Name, "S").Detail(false).Consumers) > 0 {
 					t.Errorf("server %d describes consumers that were not requested", self)
 				}
 				if w.Engine.Health(account.Name, "S", "c") != nil || w.Engine.Health(account.Name, "S", "other") == nil {
 					t.Errorf("after %v, the health of server %d does not tell the consumer from a missing one", after, self)
 				}
+			}
+			if pending != 2 {
+				t.Errorf("after %v, the servers report %d pending messages in all, want 2", after, pending)
 			}
 		}
 	})

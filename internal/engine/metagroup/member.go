@@ -142,6 +142,16 @@ func (m *Member) Lookup(account, name string) *meta.Assignment {
 	return nil
 }
 
+// InCluster reports whether this server's cluster has a stream.
+func (m *Member) InCluster(account, name string) bool {
+	g := m.Group()
+	if g == nil {
+		return false
+	}
+	a := g.Lookup(account, name)
+	return a != nil && g.ClusterOf(a) == m.net.ClusterName()
+}
+
 // LatestRevision is the revision of a stream's settings that the meta group has committed; 0 if it does not answer.
 func (m *Member) LatestRevision(ctx context.Context, id journal.ID) uint64 {
 	if g := m.Group(); g != nil && g.CatchUp(ctx) {

@@ -19,9 +19,10 @@ import (
 )
 
 var (
-	errQuorum  = errors.New("raft: rescue quorum must be between 1 and current quorum")
-	errEnough  = errors.New("most of the servers that manage streams are available, and will soon elect a leader")
-	errMerging = errors.New("the servers are about to join others; connect these again")
+	// ErrRescueQuorum refuses a rescue that asks for more servers than a majority.
+	ErrRescueQuorum = errors.New("raft: rescue quorum must be between 1 and current quorum")
+	errEnough       = errors.New("most of the servers that manage streams are available, and will soon elect a leader")
+	errMerging      = errors.New("the servers are about to join others; connect these again")
 )
 
 // Rescue lets the remaining servers continue without a majority, if at least quorum of them answer. It returns the
@@ -45,8 +46,6 @@ func (g *Group) Rescue(ctx context.Context, quorum int, lost ...consensus.Node) 
 		}
 	}
 	switch {
-	case quorum > needed && lost == nil:
-		return 0, errQuorum
 	case slices.ContainsFunc(g.net.Peers(), func(p peerrpc.Peer) bool { return p.Meta != 0 && p.Meta < g.ID && g.Server(p.Node) != nil }):
 		return needed, nil // another server was faster, and will invite this one
 	}

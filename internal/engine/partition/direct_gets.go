@@ -25,6 +25,7 @@ import (
 type directGets struct {
 	p            *Partition
 	waitingBytes atomic.Int64 // the size of the unanswered gets
+	mirrored     atomic.Bool  // the stream is a mirror that can answer for its origin: see mirrorGets
 
 	mu        sync.Mutex
 	subs      []*sublist.Sub
@@ -144,12 +145,7 @@ func (d *directGets) set(on, asFollower bool) {
 		p.Tenant.Account.Unsubscribe(sub)
 	}
 	if on {
-		to := "$JS.API.DIRECT.GET." + p.Name
-		for _, subj := range append(p.env.Addresses(to), p.env.Addresses(to+".>")...) {
-			sub := sublist.NewSub(d, []byte(subj), []byte(jsapi.DirectGroup), nil)
-			d.subs = append(d.subs, sub)
-			p.Tenant.Account.Subscribe(sub)
-		}
+		d.subs = d.subscribe(p.Name)
 	}
 	d.mu.Unlock()
 	p.Tenant.Account.Tell(false)
@@ -311,18 +307,6 @@ func (d *directGets) forwardGets(g *getQueue) {
 			p.Tenant.Client.Publish(string(g.at(one.reply)), "", statusHeader("503 "+jsapi.ErrClusterNotAvail.Description), nil)
 		}
 	}
-}
-
-// mirrorSink receives direct gets for the stream that this one mirrors, if no server here has that stream.
-type mirrorSink Partition
-
-func (d *mirrorSink) Deliver(run []wire.Msg, sub *sublist.Sub, b *sublist.Batch) int {
-	p := (*Partition)(d)
-	t, config := p.Tenant, p.Assignment().Config
-	if !config.MirrorDirect || config.Mirror == nil || t.Partition([]byte(config.Mirror.Name)) != nil || p.env.metadata.Lookup(t.Account.Name, config.Mirror.Name) != nil {
-		return 0
-	}
-	return p.directGets.Deliver(run, sub, b)
 }
 
 // getDirect passes a direct get to the loop, which answers with the stored messages.

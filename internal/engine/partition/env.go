@@ -55,8 +55,8 @@ type Metadata interface {
 	Upgraded() bool
 	// LatestRevision is the revision of a stream's settings that the servers have agreed on; 0 if they do not answer.
 	LatestRevision(ctx context.Context, id journal.ID) uint64
-	// Lookup returns a stream on any server, or nil.
-	Lookup(account, name string) *meta.Assignment
+	// InCluster reports whether this server's cluster has a stream.
+	InCluster(account, name string) bool
 }
 
 // Env is what all partitions of a server share, and the index of those that are open.

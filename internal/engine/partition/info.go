@@ -42,8 +42,7 @@ func (p *Partition) info(versioned bool) *jsapi.StreamInfo {
 	return i
 }
 
-// Detail returns the state of a stream. It does not wake an idle one. Unless consumers is set, it may leave them out:
-// a follower has to count the pending messages of each, and applies no commands meanwhile.
+// Detail returns the state of a stream. It does not wake an idle one. Unless consumers is set, it may leave them out.
 func (p *Partition) Detail(consumers bool) *sysapi.JszStream {
 	if d := p.checkpointer.idleDetail.Load(); d != nil {
 		return d
@@ -84,7 +83,8 @@ func (p *Partition) detail(consumers bool) *sysapi.JszStream {
 	return d
 }
 
-// describeConsumer is for monitoring. A follower knows the positions as far as they are in the log.
+// describeConsumer is for monitoring. A follower knows the positions as far as they are in the log. It reports no
+// pending messages: dashboards add them up over all servers, and counting them would keep it from applying commands.
 func describeConsumer(p *Partition, of *replica.Consumer) *jsapi.ConsumerInfo {
 	c, led := of.Led.(*Consumer)
 	if led {
@@ -92,9 +92,7 @@ func describeConsumer(p *Partition, of *replica.Consumer) *jsapi.ConsumerInfo {
 	}
 	c = &Consumer{Consumer: of, p: p}
 	c.dispatch = consumer.NewDispatch(p.replica.Machine.Config(), of.Saved.Config, &of.State, p.replica.Store, p.now())
-	i := c.Info(false)
-	i.IdleReason = "" // it depends on clients, which only the leader sees
-	return i
+	return c.Info(false)
 }
 
 // HasConsumer reports whether this replica has a consumer. It does not wake an idle stream.
@@ -179,9 +177,13 @@ func (c *Consumer) Info(versioned bool) *jsapi.ConsumerInfo {
 	p := c.p
 	config := c.Saved.Config.FitTo(p.replica.Machine.Config())
 	i := &jsapi.ConsumerInfo{Stream: p.Name, Name: c.Name, Created: c.Saved.Created, Cluster: p.consumerClusterInfo(config), Time: time.Now().UTC()}
-	c.dispatch.Keep(p.Tenant.Listens)
-	c.dispatch.Info(p.now(), p.replica.Store, i)
-	i.NumWaiting += c.doubtedPulls
+	if c.leader == nil {
+		consumer.Describe(c.dispatch, p.now(), p.replica.Store, i)
+	} else {
+		c.dispatch.Keep(p.Tenant.Account.Listens)
+		c.dispatch.Info(p.now(), p.replica.Store, i)
+		i.NumWaiting += c.doubtedPulls
+	}
 	if versioned {
 		config.Metadata = jsapi.AnswerMetadata(config.Metadata, p.env.Version)
 	}
@@ -193,11 +195,11 @@ func (c *Consumer) Info(versioned bool) *jsapi.ConsumerInfo {
 }
 
 // ConsumerScope returns what is needed to validate a consumer's configuration.
-func (h Handle) ConsumerScope(pedantic bool) *jsapi.ConsumerScope {
-	p := h.p
-	l, limits := p.env.Quota.Limits(), p.Tenant.Limits().For(p.replica.Machine.Config().Replicas)
+func (h Handle) ConsumerScope(config *jsapi.ConsumerConfig, pedantic bool) *jsapi.ConsumerScope {
+	p, account := h.p, h.p.Tenant.Limits()
+	l, limits := p.env.Quota.Limits(), account.For(account.ConsumerTier(config, h.Config()))
 	scope := &jsapi.ConsumerScope{
-		Pedantic: pedantic, Clustered: p.env.Net != nil, Stream: p.replica.Machine.Config(),
+		Pedantic: pedantic, Clustered: p.env.Net != nil, Stream: h.Config(), Account: account,
 		AckPendingMax: l.AckPending, RequestBatchMax: l.RequestBatch, ConsumersUsual: l.Consumers,
 		Others: func(yield func(*jsapi.ConsumerConfig) bool) {
 			for _, c := range p.replica.Consumers.ByName {

@@ -48,7 +48,8 @@ type leader struct {
 	ticking bool  // a tick is pending
 	tickAt  int64 // the earliest time for the next tick
 
-	subs []*sublist.Sub // see subscribeAPI
+	subs       []*sublist.Sub // see subscribeAPI
+	mirrorGets mirrorGets
 
 	sources             []*sourcing.Source
 	deadLetterSub       *local.Subscription // receives confirmations; nil before the first dead letter
@@ -83,6 +84,9 @@ func (p *Partition) becomeLeader(term uint64) {
 	}
 	p.replica.Consumers.Aged = l.deadLetterExpired
 	l.subscribeAPI()
+	if p.replica.Store.Last() > 0 { // the origin may be out of reach, which is when a mirror is needed most
+		p.directGets.mirrored.Store(true)
+	}
 }
 
 // subscribeAPI subscribes to acknowledgements, flow control and pull requests, so that a cluster routes them to the
@@ -104,10 +108,6 @@ func (l *leader) subscribeAPI() {
 		subscribe((*FlowSink)(t), jsapi.Scoped("$JS.FC."+name+".>", scope))
 	}
 	subscribe((*pullSink)(t), "$JS.API.CONSUMER.MSG.NEXT."+name+".*")
-	if m := l.p.Assignment().Config.Mirror; m != nil {
-		subscribe((*mirrorSink)(l.p), "$JS.API.DIRECT.GET."+m.Name)
-		subscribe((*mirrorSink)(l.p), "$JS.API.DIRECT.GET."+m.Name+".>")
-	}
 	t.Account.Tell(false)
 }
 
@@ -120,6 +120,7 @@ func (l *leader) unsubscribeAPI() {
 		l.p.Tenant.Account.Unsubscribe(sub)
 	}
 	l.subs = nil
+	l.mirrorGets.unsubscribe(l.p)
 	l.p.Tenant.Account.Tell(false)
 }
 

@@ -204,6 +204,9 @@ func (lp *loop) handle(now int64) {
 	w.copies.Take(now)
 	for _, from := range l.sources {
 		from.Tend(now)
+		if from.Mirror() {
+			l.mirrorGets.tend(now, l, from)
+		}
 	}
 	for _, c := range w.interestChanged {
 		if c.dispatch != nil {
@@ -367,6 +370,9 @@ func (lp *loop) schedule() {
 		sooner(l.reportAt)
 		for _, from := range l.sources {
 			sooner(from.Due())
+			if from.Mirror() {
+				sooner(l.mirrorGets.checkAt)
+			}
 		}
 		if p.replica.State() == replica.Idle {
 			sooner(p.checkpointer.idleUntil)

@@ -57,6 +57,9 @@ func (l *leader) tick(now int64) {
 // copied from another stream; nil if it can.
 func (l *leader) noSpace() *jsapi.Error {
 	e := l.p.env
+	if !l.p.Tenant.Limits().Covers(l.p.Assignment().Config.Replicas) { // its tier was removed from the account
+		return jsapi.ErrNoLimits
+	}
 	if why := e.Quota.CheckRoom(l.replica.Machine.Config().Storage, 0); why != nil {
 		return why
 	}

@@ -118,7 +118,11 @@ func (l *leader) configure(kind journal.Kind, wanted func() *meta.Assignment, th
 	if err != nil {
 		return err
 	}
+	retained := l.replica.Machine.Config().Retains()
 	return l.proposeAs(kind, command, func(r stream.Result) {
+		if r.Err == nil && !retained && config.Retention == jsapi.RetainInterest {
+			l.releaseDelivered()
+		}
 		if more && r.Err == nil {
 			err := l.configure(kind, wanted, then)
 			if err == nil {

@@ -81,7 +81,7 @@ func (t *Tenant) directGetTarget(name string) *Partition {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
 	for _, a := range t.index.Copiers(name) {
-		if c := a.Config; c.MirrorDirect && c.Mirror != nil && c.Mirror.Name == name {
+		if c := a.Config; c.MirrorDirect && c.Mirror != nil && c.Mirror.Name == name && t.partitions[c.Name].directGets.mirrored.Load() {
 			return t.partitions[c.Name]
 		}
 	}

@@ -42,6 +42,9 @@ func (l *leader) startSources(c *jsapi.StreamConfig) {
 			from.Delete()
 		}
 	}
+	if l.mirrorGets.checkAt = 0; c.Mirror == nil {
+		l.mirrorGets.unsubscribe(p)
+	}
 }
 
 // endSources stops copying other streams. Their consumers on the origins remain for the next leader.

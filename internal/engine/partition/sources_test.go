@@ -44,18 +44,21 @@ func text(v any) string {
 	return string(b)
 }
 
-// TestMirrorOfRemoteStream: a mirror responds to direct gets for a stream that is not on this server.
+// TestMirrorOfRemoteStream: a mirror that has never reached its origin does not claim that messages are missing there.
 func TestMirrorOfRemoteStream(t *testing.T) {
 	w := streamtest.Start(t, disk.NewMem())
 	defer w.Stop()
 	w.API("STREAM.CREATE.M", `{"name":"M","mirror":{"name":"O","external":{"api":"$JS.far.API"}},"mirror_direct":true}`, nil)
-	if answer := w.Call("$JS.API.DIRECT.GET.O", `{"seq":1}`); !strings.Contains(answer, "404") {
-		t.Error(answer)
-	}
+	answer := w.Ask("$JS.API.DIRECT.GET.O", `{"seq":1}`)
 	w.Until("an error", func() bool {
 		e := w.StreamInfo("M").Mirror.Error
 		return e != nil && strings.Contains(e.Description, "$JS.far.API")
 	})
+	select {
+	case text := <-answer:
+		t.Error(text)
+	default:
+	}
 }
 
 // TestRecreatedSource deletes a stream and creates another one with the same name.
@@ -218,4 +221,21 @@ func ackMessages(w *streamtest.Server, stream, consumer string, n int) {
 		to, _, _ := strings.Cut(<-answers, "\n")
 		w.Call(to, "+ACK")
 	}
+}
+
+// TestMirrorOutlivesItsOrigin: it answers direct gets with what it has, also after a restart.
+func TestMirrorOutlivesItsOrigin(t *testing.T) {
+	w := streamtest.Start(t, disk.NewMem())
+	w.API("STREAM.CREATE.O", `{"name":"O","subjects":["o"],"allow_direct":true}`, nil)
+	w.API("STREAM.CREATE.M", `{"name":"M","mirror":{"name":"O"}}`, nil)
+	w.Call("o", "kept")
+	w.AwaitMessages("M", 1)
+	w.API("STREAM.DELETE.O", "", nil)
+	for range 2 {
+		if answer := w.Call("$JS.API.DIRECT.GET.O", `{"seq":1}`); !strings.HasSuffix(answer, "kept") {
+			t.Error(answer)
+		}
+		w = w.Kill()
+	}
+	w.Stop()
 }

@@ -8,6 +8,9 @@ func (p *Partition) updateUsage() {
 	p.Tenant.Quota.Count(&p.Usage, p.Assignment().Config, msgs, bytes)
 	p.Usage.Last.Store(p.replica.Store.Last())
 	p.Usage.Consumers.Store(int64(p.replica.Consumers.Count()))
+	if old := p.Usage.ConsumerCounts.Load(); old == nil && p.replica.Consumers.Count() > 0 || old != nil && *old != p.replica.Consumers.Counts {
+		p.Usage.ConsumerCounts.Store(new(p.replica.Consumers.Counts))
+	}
 	p.listing.noteApplied()
 }
 
@@ -24,14 +27,8 @@ func (p *Partition) allowance() (limit uint64, near bool) {
 }
 
 // TotalUsage is what the account uses, and what it may use.
-func (t *Tenant) TotalUsage() jsapi.Tier { return t.UsageOf("") }
-
-// UsageOf is TotalUsage for the streams of one tier.
-func (t *Tenant) UsageOf(tier string) (u jsapi.Tier) {
+func (t *Tenant) TotalUsage() (u jsapi.Tier) {
 	for _, p := range t.Partitions() {
-		if tier != "" && jsapi.TierOf(p.Assignment().Config.Replicas) != tier {
-			continue
-		}
 		u.Streams++
 		u.Consumers += int(p.Usage.Consumers.Load())
 		config := p.Assignment().Config

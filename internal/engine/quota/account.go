@@ -95,6 +95,8 @@ type Usage struct {
 	Msgs, Bytes atomic.Uint64
 	Last        atomic.Uint64 // the sequence of the newest message
 	Consumers   atomic.Int64
+	// ConsumerCounts has the same consumers, by the replicas that they ask for; nil before the first one.
+	ConsumerCounts atomic.Pointer[jsapi.ConsumerCounts]
 
 	tier int // the tier in which Bytes is counted
 }

@@ -51,6 +51,8 @@ type Consumers struct {
 	Made func(now int64, c *Consumer)
 	// Aged is called before a message is removed because of its age; it may be nil.
 	Aged func(seq uint64)
+	// Counts has the consumers that users can see.
+	Counts jsapi.ConsumerCounts
 
 	replica  *Replica
 	gone     []string    // since the last checkpoint
@@ -306,6 +308,7 @@ func (cs *Consumers) Added(last uint64, visit func(*Consumer)) {
 func (cs *Consumers) index(c *Consumer) {
 	if !c.Saved.Config.Direct {
 		cs.visible++
+		cs.Counts.Add(c.Saved.Config, 1)
 	}
 	filters := c.Saved.Config.Filters()
 	if len(filters) == 0 {
@@ -324,6 +327,7 @@ func (cs *Consumers) index(c *Consumer) {
 func (cs *Consumers) unindex(c *Consumer) {
 	if !c.Saved.Config.Direct {
 		cs.visible--
+		cs.Counts.Add(c.Saved.Config, -1)
 	}
 	if i := slices.Index(cs.all, c); i >= 0 {
 		cs.all = slices.Delete(cs.all, i, i+1)

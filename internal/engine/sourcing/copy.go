@@ -34,11 +34,12 @@ func (s *Source) copy(now int64, command []byte, q *Queue, m *message) []byte {
 		return command
 	}
 	s.next++
-	s.tries, s.lag = 0, from.Pending
-	if from.StreamSeq <= s.at.Seq {
+	s.tries = 0
+	known := from.StreamSeq <= s.at.Seq
+	s.at.Seq = max(s.at.Seq, from.StreamSeq)
+	if s.setLag(from.Pending); known {
 		return command // the consumer keeps messages until they are acknowledged, and does not know yet that this one was copied
 	}
-	s.at.Seq = from.StreamSeq
 	s.taken++
 	header := q.text[m.reply:m.head]
 	if !s.mirror {

@@ -142,7 +142,11 @@ func (s *Source) answered(reply, identity string, a *jsapi.ConsumerResponse) {
 	deliver := a.Config.DeliverSubject
 	if c := s.config.Consumer; c != nil {
 		if a.Config.AckPolicy != jsapi.AckFlowControl {
-			s.refused(now, jsapi.ErrSourceConsumerRequiresAckFC)
+			why := jsapi.ErrSourceConsumerRequiresAckFC
+			if s.mirror {
+				why = jsapi.ErrMirrorConsumerRequiresAckFC
+			}
+			s.refused(now, why)
 			return
 		}
 		deliver = c.DeliverSubject // the other account may export it under another name
@@ -158,7 +162,8 @@ func (s *Source) answered(reply, identity string, a *jsapi.ConsumerResponse) {
 		s.identity, s.at.Ident = identity, identity
 	}
 	s.consumer, s.err, s.recreated = a.Name, nil, false
-	s.lag, s.active = a.NumPending, now
+	s.active = now
+	s.setLag(a.NumPending)
 	s.due = now + s.silence()
 	if s.sub == nil {
 		s.subscribe(deliver)

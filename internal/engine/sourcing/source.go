@@ -71,7 +71,9 @@ type Source struct {
 	at       stream.Position // of the last message in a command
 	taken    int             // messages in the command that is being built
 	lag      uint64
-	active   int64 // when the consumer last sent anything; 0: never
+	reached  bool   // the consumer has had nothing left to send
+	goal     uint64 // the last message that it had sent when that first happened
+	active   int64  // when the consumer last sent anything; 0: never
 	err      *jsapi.Error
 	stalled  string // the subject on which the consumer is still waiting for an answer to flow control
 	stalls   int    // how many heartbeats have reported it
@@ -121,6 +123,16 @@ func (s *Source) Copies(config *jsapi.StreamSource, mirror bool) bool {
 
 // Mirror reports whether the target is a mirror of the other stream.
 func (s *Source) Mirror() bool { return s.mirror }
+
+// CaughtUp reports whether the target has, at some time, had all messages of the other stream.
+func (s *Source) CaughtUp() bool { return s.reached && s.to.Copied(s.key).Seq >= s.goal }
+
+// setLag records how many messages follow the last one that was received.
+func (s *Source) setLag(lag uint64) {
+	if s.lag = lag; lag == 0 && !s.reached {
+		s.reached, s.goal = true, s.at.Seq
+	}
+}
 
 // Of reports whether s copies the stream with this name in its own account.
 func (s *Source) Of(name string) bool { return s.config.Name == name && s.config.External == nil }

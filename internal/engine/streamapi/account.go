@@ -20,16 +20,14 @@ func (r *request) accountInfo() {
 		total := s.totalUsage(ctx)
 		tier := jsapi.Tier{Memory: total.Memory, Storage: total.Storage, Consumers: total.Consumers}
 		var tiers map[string]jsapi.Tier
-		if l := s.Limits(); l != nil {
-			tier.Limits, tiers = *l, s.tiers(l)
+		streams := s.streams()
+		if l := s.Limits(); l != nil && len(l.Tiers) > 0 {
+			tiers = s.tiers(l, streams, total.TierConsumers)
+		} else if l != nil {
+			tier.Limits = *l
 		}
-		for _, a := range s.streams() {
-			c := a.Config
-			tier.Count(c)
-			if one, ok := tiers[jsapi.TierOf(c.Replicas)]; ok {
-				one.Count(c)
-				tiers[jsapi.TierOf(c.Replicas)] = one
-			}
+		for _, a := range streams {
+			tier.Count(a.Config)
 		}
 		r.answer(&jsapi.AccountInfoResponse{Response: r.head(nil), AccountStats: &jsapi.AccountStats{
 			Tier: tier, Tiers: tiers, Domain: s.Env.Domain,
@@ -38,16 +36,23 @@ func (r *request) accountInfo() {
 	})
 }
 
-// tiers are the tiers of l, with the bytes of all their replicas.
-func (s *Service) tiers(l *jsapi.AccountLimits) map[string]jsapi.Tier {
-	if len(l.Tiers) == 0 {
-		return nil
-	}
+// tiers are the tiers of l, and those that were removed but still have streams, with the bytes of all their replicas.
+func (s *Service) tiers(l *jsapi.AccountLimits, streams []*meta.Assignment, consumers map[string]int) map[string]jsapi.Tier {
 	tiers := make(map[string]jsapi.Tier, len(l.Tiers))
 	for name, limits := range l.Tiers {
+		tiers[name] = jsapi.Tier{Limits: limits}
+	}
+	for _, a := range streams {
+		name := jsapi.TierOf(a.Config.Replicas)
+		one := tiers[name]
+		one.Count(a.Config)
+		tiers[name] = one
+	}
+	for name, one := range tiers {
 		replicas, _ := strconv.Atoi(strings.TrimPrefix(name, "R"))
 		stored := func(kind jsapi.Storage) uint64 { return uint64(int64(replicas) * s.Quota.InTier(kind, replicas)) }
-		tiers[name] = jsapi.Tier{Memory: stored(jsapi.MemoryStorage), Storage: stored(jsapi.FileStorage), Consumers: s.UsageOf(name).Consumers, Limits: limits}
+		one.Memory, one.Storage, one.Consumers = stored(jsapi.MemoryStorage), stored(jsapi.FileStorage), consumers[name]
+		tiers[name] = one
 	}
 	return tiers
 }
@@ -59,15 +64,19 @@ type accountUsage struct {
 	Consumers int    `json:"consumers"` // of the streams that this server leads
 	Calls     uint64 `json:"calls"`
 	Errors    uint64 `json:"errors"`
+	// TierConsumers has the same consumers by the name of their tier.
+	TierConsumers map[string]int `json:"tier_consumers,omitempty"`
 }
 
 // localUsage is the account's use of this server.
 func (s *Service) localUsage() (u accountUsage) {
 	u.Memory, u.Storage = uint64(s.Quota.Stored(jsapi.MemoryStorage)), uint64(s.Quota.Stored(jsapi.FileStorage))
 	u.Calls, u.Errors = s.counts.total.Load(), s.counts.errors.Load()
+	u.TierConsumers = map[string]int{}
 	for _, p := range s.Partitions() {
-		if p.IsLeader() {
+		if counts := p.Usage.ConsumerCounts.Load(); counts != nil && p.IsLeader() {
 			u.Consumers += int(p.Usage.Consumers.Load())
+			counts.ByTier(u.TierConsumers, p.Assignment().Config, s.Limits())
 		}
 	}
 	return u
@@ -88,6 +97,9 @@ func (s *Service) totalUsage(ctx context.Context) accountUsage {
 		sum.Consumers += resp.Usage.Consumers
 		sum.Calls += resp.Usage.Calls
 		sum.Errors += resp.Usage.Errors
+		for name, consumers := range resp.Usage.TierConsumers {
+			sum.TierConsumers[name] += consumers
+		}
 		return false
 	})
 	return sum

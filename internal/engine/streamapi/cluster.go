@@ -326,12 +326,15 @@ func (r clusterRequest) evacuateServer() {
 	r.success()
 }
 
-// rescueMeta is called on servers without a leader. Each of them answers. If there is a leader, it answers that there
-// is nothing to rescue.
+// rescueMeta is called on every server, and each of them answers. Those that have a leader refuse.
 func (r clusterRequest) rescueMeta() {
 	var q jsapi.RescueRequest
 	if json.Unmarshal(r.msg.Payload, &q) != nil || q.QuorumNeeded <= 0 {
 		r.answerRescue(jsapi.ErrBadRequest, 0, 0)
+		return
+	}
+	if q.QuorumNeeded > len(r.g.Log().Status().Members.Voters)/2+1 {
+		r.answerRescue(jsapi.ErrClusterRescue.With(metagroup.ErrRescueQuorum), 0, 0)
 		return
 	}
 	if r.svc.Env.Net.HasLeader(r.g.Log(), nil) {

@@ -50,7 +50,7 @@ func TestConsumerReplicas(t *testing.T) {
 	})
 }
 
-// TestRestoreWithFewerReplicas: the backup of a consumer with three replicas can be restored on a single server.
+// TestRestoreWithFewerReplicas: the backup of a stream and a consumer with three replicas can be restored on a single server.
 func TestRestoreWithFewerReplicas(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := streamtest.NewCluster(t)
@@ -63,7 +63,7 @@ func TestRestoreWithFewerReplicas(t *testing.T) {
 
 		w := streamtest.Start(t, disk.NewMem())
 		defer w.Stop()
-		if answer := restoreArchive(w, `{"name":"S"}`, b.archive.String()); strings.Contains(answer, `"error"`) {
+		if answer := restoreArchive(w, `{"name":"S","num_replicas":3}`, b.archive.String()); strings.Contains(answer, `"error"`) {
 			t.Fatal(answer)
 		}
 		if info := w.Call("$JS.API.CONSUMER.INFO.S.c", ""); !strings.Contains(info, `"num_replicas":1`) {

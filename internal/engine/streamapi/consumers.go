@@ -49,7 +49,7 @@ func (r *request) setConsumer(h partition.Handle, q *jsapi.CreateConsumerRequest
 	}
 	old := h.Consumer(c.Name)
 	again := old != nil && c.Sourcing && c.Durable != "" // a sourcing stream continues on another subject
-	scope := h.ConsumerScope(q.Pedantic)
+	scope := h.ConsumerScope(c, q.Pedantic)
 	var refused *jsapi.Error
 	switch {
 	case again:
@@ -112,9 +112,12 @@ func (r *request) consumerInfo() {
 }
 
 func (r *request) consumerNames() {
-	p := r.partition()
 	var q jsapi.Paging
-	if p == nil || !r.decode(&q) {
+	if !r.decode(&q) {
+		return
+	}
+	p := r.partition()
+	if p == nil {
 		return
 	}
 	r.on(p, func(h partition.Handle) {
@@ -128,9 +131,12 @@ func (r *request) consumerNames() {
 }
 
 func (r *request) listConsumers() {
-	p := r.partition()
 	var q jsapi.Paging
-	if p == nil || !r.decode(&q) {
+	if !r.decode(&q) {
+		return
+	}
+	p := r.partition()
+	if p == nil {
 		return
 	}
 	r.on(p, func(h partition.Handle) {
@@ -167,10 +173,12 @@ func (r *request) unpinConsumer() {
 		r.fail(jsapi.ErrInvalidJSON.With(err))
 		return
 	}
+	if err := q.Check(); err != nil {
+		r.fail(err)
+		return
+	}
 	r.withConsumer(func(_ partition.Handle, c *partition.Consumer) {
 		switch config := c.Saved.Config; {
-		case q.Group == "":
-			r.fail(jsapi.ErrInvalidJSON.With("consumer group not specified"))
 		case !slices.Contains(config.PriorityGroups, q.Group):
 			r.fail(jsapi.ErrConsumerInvalidPriorityGroup)
 		case config.PriorityPolicy != jsapi.PriorityPinned:

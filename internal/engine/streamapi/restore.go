@@ -72,6 +72,9 @@ func (r *request) restoreStream() {
 		return
 	}
 	s, config := r.svc, &q.Config
+	if s.Env.Net == nil {
+		config.Replicas = min(config.Replicas, 1) // the backup may come from a cluster
+	}
 	job := &restoreJob{
 		svc: s, state: q.State, by: r, who: r.requesterInfo(), begun: time.Now().UTC(), read: make(chan struct{}),
 		assignment: s.newStream(config), user: r.restorer(),

@@ -181,11 +181,11 @@ func (s *Service) importsAPI(call []byte) bool {
 // answers reports whether this server answers a call: the leader of the stream that it is about does, or the meta
 // leader if it is about the list of streams.
 func (s *Service) answers(to *jsapi.Address) bool {
-	if s.Env.Net == nil || !s.answersAll() { // only clients of this server send requests
+	if s.Env.Net == nil || !s.answersAll() || s.Limits() == nil && !systemCalls[to.Call] { // only clients of this server send these
 		return true
 	}
 	g := s.group()
-	if to.Call == jsapi.MetaRescueCall && g != nil && !s.Env.Net.HasLeader(g.Log(), nil) {
+	if to.Call == jsapi.MetaRescueCall && g != nil {
 		return true
 	}
 	if isStreamCall(to) {

@@ -240,12 +240,12 @@ func (r *request) listStreams() {
 }
 
 func (r *request) streamInfo() {
-	p := r.partition()
-	if p == nil {
-		return
-	}
 	var q jsapi.StreamInfoRequest
 	if !r.decode(&q) {
+		return
+	}
+	p := r.partition()
+	if p == nil {
 		return
 	}
 	r.on(p, func(h partition.Handle) {

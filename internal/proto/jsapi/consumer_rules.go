@@ -35,6 +35,8 @@ type ConsumerScope struct {
 	RequestBatchMax int // of the server
 	ConsumersMax    int // of the account, per stream
 	ConsumersUsual  int // of the server, if neither stream nor account has a limit
+	// Account decides which consumers are in the same tier, and so count towards ConsumersMax; it may be nil.
+	Account *AccountLimits
 	// Others are the consumers of the stream, possibly including this one.
 	Others iter.Seq[*ConsumerConfig]
 	// Bound says, for an update, that a client is currently receiving from the push consumer.
@@ -317,7 +319,7 @@ func ackTimes(c *ConsumerConfig, _ *ConsumerScope) *Error {
 		return ErrConsumerAckWaitNegative
 	case slices.ContainsFunc(c.BackOff, func(d time.Duration) bool { return d < 0 }):
 		return ErrConsumerBackOffNegative
-	case c.MaxDeliver > 0 && len(c.BackOff) > c.MaxDeliver:
+	case c.MaxDeliver > 0 && len(c.BackOff) > c.MaxDeliver && c.AckPolicy != AckFlowControl: // which allows no backoff at all
 		return ErrConsumerMaxDeliverBackoff
 	}
 	return nil
@@ -460,9 +462,24 @@ func priorityGroups(c *ConsumerConfig, _ *ConsumerScope) *Error {
 		switch {
 		case group == "":
 			return ErrConsumerEmptyGroupName
-		case len(group) > groupNameBytesMax || strings.Trim(group, groupNameCharacter) != "":
+		case !validGroup(group):
 			return ErrConsumerInvalidGroupName
 		}
+	}
+	return nil
+}
+
+func validGroup(name string) bool {
+	return len(name) <= groupNameBytesMax && strings.Trim(name, groupNameCharacter) == ""
+}
+
+// Check reports what is wrong with the name of the group.
+func (q *UnpinRequest) Check() *Error {
+	switch {
+	case q.Group == "":
+		return ErrInvalidJSON.With("consumer group not specified")
+	case !validGroup(q.Group):
+		return ErrConsumerInvalidGroupName
 	}
 	return nil
 }
@@ -520,17 +537,19 @@ func consumerCount(c *ConsumerConfig, scope *ConsumerScope) *Error {
 	if scope.Others == nil || limit <= 0 && scope.ConsumersMax <= 0 {
 		return nil
 	}
-	ofStream, ofAccount := 0, 0
+	ofStream, ofAccount, tier := 0, 0, scope.Account.ConsumerTier(c, scope.Stream)
 	for other := range scope.Others {
 		if other.Name == c.Name || other.Direct {
 			continue
 		}
-		ofAccount++
+		if scope.Account.ConsumerTier(other, scope.Stream) == tier {
+			ofAccount++
+		}
 		if !other.Sourcing {
 			ofStream++
 		}
 	}
-	if limit > 0 && ofStream >= limit && !c.Copies() || scope.ConsumersMax > 0 && ofAccount >= scope.ConsumersMax {
+	if limit > 0 && ofStream >= limit && !c.Copies() || scope.ConsumersMax > 0 && ofAccount >= scope.ConsumersMax && !c.Direct {
 		return ErrMaximumConsumersLimit
 	}
 	return nil

@@ -171,6 +171,7 @@ var (
 	ErrBatchPublishTooManyInflight                = &Error{429, 10211, "batch publish too many inflight"}
 	ErrMessageSchedulesSchedulerInvalid           = &Error{400, 10212, "message schedules invalid scheduler"}
 	ErrMirrorDurableConsumerCfgInvalid            = &Error{400, 10213, "stream mirror consumer config is invalid"}
+	ErrMirrorConsumerRequiresAckFC                = &Error{400, 10214, "stream mirror consumer requires flow control ack policy"}
 	ErrSourceDurableConsumerCfgInvalid            = &Error{400, 10215, "stream source consumer config is invalid"}
 	ErrSourceDurableConsumerDuplicateDetected     = &Error{400, 10216, "duplicate stream source consumer detected"}
 	ErrSourceConsumerRequiresAckFC                = &Error{400, 10217, "stream source consumer requires flow control ack policy"}

@@ -105,8 +105,8 @@ func ErrExceeded(kind Storage) *Error {
 	return ErrStorageResourcesExceeded
 }
 
-// covers reports whether streams with this number of replicas are allowed at all.
-func (l *AccountLimits) covers(replicas int) bool {
+// Covers reports whether streams with this number of replicas are allowed at all.
+func (l *AccountLimits) Covers(replicas int) bool {
 	if l == nil || len(l.Tiers) == 0 {
 		return true
 	}

@@ -194,3 +194,6 @@ type DesiredStatus struct {
 	Type        string `json:"type"`
 	Err         string `json:"err,omitempty"`
 }
+
+// Retains reports whether the stream keeps messages until consumers have acknowledged them.
+func (c *StreamConfig) Retains() bool { return c.Retention != RetainLimits }

@@ -73,7 +73,15 @@ func CheckStream(c *StreamConfig, scope *StreamScope) *Error {
 	if c.Sealed {
 		c.seal()
 	}
-	return first(mirrorDirect(c, scope), streamAmongOthers(c, scope))
+	return first(mirrorDirect(c, scope), streamAmongOthers(c, scope), streamStorage(c, scope))
+}
+
+// streamStorage refuses a stream that could never store a message, because the account has no storage of its type.
+func streamStorage(c *StreamConfig, scope *StreamScope) *Error {
+	if scope.Limits.Bytes(c) == 0 {
+		return ErrExceeded(c.Storage)
+	}
+	return nil
 }
 
 // seal turns off the settings that remove messages.
@@ -106,7 +114,10 @@ func CheckStreamUpdate(c, old *StreamConfig, scope *StreamScope) *Error {
 			return err
 		}
 	}
-	return streamAmongOthers(c, scope)
+	if err := streamAmongOthers(c, scope); err != nil || c.Replicas == old.Replicas {
+		return err
+	}
+	return streamStorage(c, scope) // it may be in another tier now
 }
 
 func applyRules(c *StreamConfig, scope *StreamScope) *Error {
@@ -491,7 +502,7 @@ func streamCount(c *StreamConfig, scope *StreamScope) *Error {
 }
 
 func streamAmongOthers(c *StreamConfig, scope *StreamScope) *Error {
-	if !scope.Limits.covers(c.Replicas) {
+	if !scope.Limits.Covers(c.Replicas) {
 		return ErrNoLimits
 	}
 	if err := streamBytes(c, scope.Limits.For(c.Replicas)); err != nil {
