@@ -5,9 +5,9 @@ import "strings"
 // hopsMax limits how many accounts Listens follows a reply subject through.
 const hopsMax = 8
 
-// Listens reports whether a message to a reply subject would reach a subscriber. If the subject stands for the request
+// Listens reports whether a message to a reply subject of a would reach a subscriber. If the subject stands for the request
 // of another account, that is the subscriber in that account.
-func (a *Account) Listens(subj string) bool {
+func Listens(a *Account, subj string) bool {
 	for range hopsMax {
 		t := a.answers.Load()
 		if t == nil || !strings.HasPrefix(subj, t.prefix) {

@@ -6,8 +6,8 @@ import (
 	"time"
 	"unsafe"
 
+	"dunlin/internal/core/account"
 	"dunlin/internal/core/consumer"
-	"dunlin/internal/core/stream"
 	"dunlin/internal/core/sublist"
 	"dunlin/internal/engine/journal"
 	"dunlin/internal/engine/replica"
@@ -117,20 +117,6 @@ func (l *leader) reportNow(now int64) {
 		return
 	}
 	l.proposeReport(now, proposal{report: true, command: command, confirms: confirms})
-}
-
-// releaseDelivered follows a change to interest retention, which only removed what the log knew to be delivered. It
-// records the rest, so that those messages go now, and not when their consumer ends.
-func (l *leader) releaseDelivered() {
-	if len(l.replica.Consumers.ByName) == 0 {
-		return
-	}
-	now := l.p.now()
-	for _, c := range l.consumers() {
-		l.markChanged(c)
-	}
-	l.reportNow(now)
-	_ = l.proposeAs(journal.Control, replica.AppendRelease(replica.ConsumerCommand(now), nil), func(stream.Result) {}) // they only stay longer
 }
 
 // proposeReport proposes a report to the log. If the log has no space, the report is kept, because the consumers do not
@@ -267,6 +253,6 @@ func (o *outlet) Status(to string, st consumer.Status) {
 	o.p.out.status([]byte(to), &st)
 }
 
-func (o *outlet) Listens(to string) bool { return o.p.Tenant.Account.Listens(to) }
+func (o *outlet) Listens(to string) bool { return account.Listens(o.p.Tenant.Account, to) }
 
 func (o *outlet) NewID() string { return NewID() }

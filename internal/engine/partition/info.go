@@ -180,7 +180,7 @@ func (c *Consumer) Info(versioned bool) *jsapi.ConsumerInfo {
 	if c.leader == nil {
 		consumer.Describe(c.dispatch, p.now(), p.replica.Store, i)
 	} else {
-		c.dispatch.Keep(p.Tenant.Account.Listens)
+		c.dispatch.Keep((*outlet)(c).Listens)
 		c.dispatch.Info(p.now(), p.replica.Store, i)
 		i.NumWaiting += c.doubtedPulls
 	}

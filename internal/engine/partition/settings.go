@@ -10,6 +10,7 @@ import (
 	"dunlin/internal/core/meta"
 	"dunlin/internal/core/stream"
 	"dunlin/internal/engine/journal"
+	"dunlin/internal/engine/replica"
 	"dunlin/internal/proto/jsapi"
 )
 
@@ -121,7 +122,7 @@ func (l *leader) configure(kind journal.Kind, wanted func() *meta.Assignment, th
 	retained := l.replica.Machine.Config().Retains()
 	return l.proposeAs(kind, command, func(r stream.Result) {
 		if r.Err == nil && !retained && config.Retention == jsapi.RetainInterest {
-			l.releaseDelivered()
+			releaseDelivered(l)
 		}
 		if more && r.Err == nil {
 			err := l.configure(kind, wanted, then)
@@ -132,6 +133,20 @@ func (l *leader) configure(kind journal.Kind, wanted func() *meta.Assignment, th
 		}
 		then(r)
 	})
+}
+
+// releaseDelivered follows a change to interest retention, which only removed what the log knew to be delivered. It
+// records the rest, so that those messages go now, and not when their consumer ends.
+func releaseDelivered(l *leader) {
+	if len(l.replica.Consumers.ByName) == 0 {
+		return
+	}
+	now := l.p.now()
+	for _, c := range l.consumers() {
+		l.markChanged(c)
+	}
+	l.reportNow(now)
+	_ = l.proposeAs(journal.Control, replica.AppendRelease(replica.ConsumerCommand(now), nil), func(stream.Result) {}) // they only stay longer
 }
 
 // configure changes the settings of the stream, and returns when they are in force.

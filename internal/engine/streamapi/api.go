@@ -48,6 +48,7 @@ func (a *API) Join(m *metagroup.Member) {
 	peerrpc.Serve(a.Env.Net, "streams", a.answerInfos)
 	peerrpc.Serve(a.Env.Net, "usage", a.answerUsage)
 	peerrpc.Serve(a.Env.Net, "creator", a.answerCreator)
+	peerrpc.Serve(a.Env.Net, "closed_stream", a.answerClosed)
 	a.Env.Tasks.Go("fence terms of the meta leader", a.fenceMetaTerms)
 }
 

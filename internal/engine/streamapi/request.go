@@ -128,7 +128,7 @@ func (r *request) answer(v any) {
 // reply publishes the response. A stream's loop does that itself, so that a client that creates a consumer gets the
 // response before the first message.
 func (r *request) reply(text []byte) {
-	if !r.isOwn() {
+	if !isOwn(r) {
 		r.svc.counts.total.Add(1)
 	}
 	r.svc.counts.open.Add(-1)
@@ -150,7 +150,7 @@ func (r *request) drop() { r.svc.counts.open.Add(-1) }
 
 // fail responds with an error, in the format of the call's responses.
 func (r *request) fail(err *jsapi.Error) {
-	if !r.isOwn() {
+	if !isOwn(r) {
 		r.svc.counts.errors.Add(1)
 	}
 	head := r.head(err)
@@ -286,7 +286,7 @@ func (r *request) withConsumer(run func(h partition.Handle, c *partition.Consume
 // audit publishes the request and its response, if a client subscribes to that.
 func (r *request) audit(response []byte) {
 	s := r.svc
-	if r.isOwn() || !s.Listens(jsapi.SubjectAPIAudit) {
+	if isOwn(r) || !s.Listens(jsapi.SubjectAPIAudit) {
 		return
 	}
 	a := jsapi.APIAudit{
@@ -297,7 +297,7 @@ func (r *request) audit(response []byte) {
 }
 
 // isOwn reports whether a server made the call, with askLeader, in order to answer one of a client.
-func (r *request) isOwn() bool {
+func isOwn(r *request) bool {
 	_, client := r.who.(broker.Requestor)
 	_, server := r.who.(sublist.PeerSink)
 	return (server || !client) && r.to.Call == jsapi.StreamInfoCall && r.headerUint(hdrStreamID) != 0

@@ -72,8 +72,9 @@ func (r *request) restoreStream() {
 		return
 	}
 	s, config := r.svc, &q.Config
-	if s.Env.Net == nil {
-		config.Replicas = min(config.Replicas, 1) // the backup may come from a cluster
+	if s.Env.Net == nil && config.Replicas > 1 {
+		s.Env.Log.Warn(fmt.Sprintf("Stream %q of account %q is restored with one replica instead of %d, because this server is not in a cluster", r.to.Stream, s.Account.Name, config.Replicas))
+		config.Replicas = 1
 	}
 	job := &restoreJob{
 		svc: s, state: q.State, by: r, who: r.requesterInfo(), begun: time.Now().UTC(), read: make(chan struct{}),

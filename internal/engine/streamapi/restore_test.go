@@ -187,7 +187,6 @@ func TestRestoreRefused(t *testing.T) {
 			{"S", `{"config":{"name":"X"},"state":{}}`, "stream name in subject does not match request"},
 			{"THERE", `{"config":{"name":"THERE"},"state":{}}`, "stream name already in use, cannot restore"},
 			{"S", `{"config":{"name":"S","subjects":["there.a"]},"state":{}}`, "subjects overlap with an existing stream"},
-			{"S", `{"config":{"name":"S","num_replicas":3},"state":{}}`, "replicas > 1 not supported in non-clustered mode"},
 		} {
 			answer := w.Call("$JS.API.STREAM.RESTORE."+c.stream, c.body)
 			var got jsapi.RestoreResponse
@@ -260,7 +259,9 @@ func TestRestoreAfterDelete(t *testing.T) {
 					continue
 				}
 				f.WithholdMetadata(node)
-				f.Expect("$JS.API.STREAM.DELETE."+name, "", `"success":true`)
+				for _, leader := range f.MetaLeader().All() { // it waits for the other server in vain, so the call must not be repeated
+					leader.API("STREAM.DELETE."+name, "", nil)
+				}
 				responses := s.Ask("$JS.API.STREAM.RESTORE."+name, `{"config":{"name":"`+name+`"},"state":{}}`)
 				synctest.Wait()
 				if len(responses) > 0 {

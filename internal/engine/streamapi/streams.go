@@ -164,24 +164,6 @@ func (r *request) leaveToSuccessor() {
 	})
 }
 
-func (r *request) deleteStream() {
-	if !r.requireEmpty() {
-		return
-	}
-	dir := r.svc.api.Directory()
-	a := dir.Lookup(r.svc.Account.Name, r.to.Stream)
-	if a == nil {
-		r.fail(jsapi.ErrStreamNotFound)
-		return
-	}
-	if err := dir.Delete(a); err != nil {
-		r.fail(refusalOf(err, jsapi.ErrStreamDelete))
-		return
-	}
-	r.svc.adviseStream(jsapi.SubjectStreamDeleted, "delete", a.Config.Name)
-	r.success()
-}
-
 // storesSubject reports whether a stream stores a subject; "" is any.
 func storesSubject(c *jsapi.StreamConfig, subj string) bool {
 	return subj == "" || slices.ContainsFunc(c.Subjects, func(own string) bool { return subject.Overlap(own, subj) })
