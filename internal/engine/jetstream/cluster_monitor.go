@@ -57,7 +57,7 @@ type behindCall[T any] struct {
 func (e *Engine) answerBehind(server consensus.Node, _ *behindCall[bool]) (list behindCall[[]string]) {
 	for _, id := range e.env.Net.Groups.MayLag(server) {
 		p := e.env.Partition(id)
-		if p == nil || p.Log() == nil || !p.IsLeader() {
+		if p == nil || p.Log() == nil || !p.IsLeader() || isStarting(p.Assignment()) {
 			continue
 		}
 		servers := p.Assignment().Locations()

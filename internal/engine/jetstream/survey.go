@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"dunlin/internal/core/meta"
 	"dunlin/internal/engine/consensus"
@@ -37,7 +38,16 @@ func (e *Engine) surveyReplicas(g *metagroup.Group) (leaders map[consensus.Node]
 	if last := e.surveyed.Load(); last != nil && last.basis == basis {
 		return maps.Clone(last.leaders), ""
 	}
-	if why := g.Losses.MissingReplicas(func(a *meta.Assignment) bool { return e.Serves(a.Account) && e.env.Partition(a.ID) == nil }); why != "" {
+	final := true
+	excused := func(a *meta.Assignment) bool {
+		starting := isStarting(a)
+		final = final && !starting
+		return starting
+	}
+	missing := func(a *meta.Assignment) bool {
+		return e.Serves(a.Account) && e.env.Partition(a.ID) == nil && !excused(a)
+	}
+	if why := g.Losses.MissingReplicas(missing); why != "" {
 		return nil, why
 	}
 	leaders = map[consensus.Node]bool{}
@@ -45,7 +55,7 @@ func (e *Engine) surveyReplicas(g *metagroup.Group) (leaders map[consensus.Node]
 		for _, p := range t.Partitions() {
 			stopped := p.Replicated() && p.Fault() != nil // its leader only knows that the log is complete
 			log := p.Log()
-			if !stopped && (log == nil || p.IsLeader()) {
+			if !stopped && (log == nil || p.IsLeader() || log.Leader() == 0 && excused(p.Assignment())) {
 				continue
 			}
 			if stopped || log.Leader() == 0 {
@@ -54,6 +64,16 @@ func (e *Engine) surveyReplicas(g *metagroup.Group) (leaders map[consensus.Node]
 			leaders[log.Server(log.Leader())] = true
 		}
 	}
-	e.surveyed.Store(&survey{basis, leaders})
+	if final {
+		e.surveyed.Store(&survey{basis, leaders})
+	}
 	return maps.Clone(leaders), ""
+}
+
+// startTime is how long a new stream may take to open its replicas and elect a leader. Until then it does not make a
+// server unhealthy, or a client that creates streams would make probes fail.
+const startTime = 3 * time.Second
+
+func isStarting(a *meta.Assignment) bool {
+	return a.Revision == 0 && time.Since(a.Created).Abs() < startTime // another server's clock may be ahead
 }

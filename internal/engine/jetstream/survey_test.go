@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"dunlin/internal/base/disk"
+	"dunlin/internal/testkit/streamtest"
 )
 
 // TestHealthIsRememberedUntilAChange: a second check visits no stream, but the next one notices a stopped replica.
@@ -36,5 +37,22 @@ func TestHealthIsRememberedUntilAChange(t *testing.T) {
 			t.Error("the server is healthy, although its replica is stopped")
 		}
 		f.expectHealed(follower)
+	})
+}
+
+// TestNewStreamIsHealthy: no server fails a probe while a stream opens its replicas and elects its first leader.
+func TestNewStreamIsHealthy(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := streamtest.NewCluster(t, func(c *streamtest.Cluster) { c.Delay = 10 * time.Millisecond })
+		time.Sleep(10 * time.Second)
+		for _, leader := range f.MetaLeader().All() {
+			for created := leader.Ask("$JS.API.STREAM.CREATE.S", `{"name":"S","num_replicas":3}`); len(created) == 0; time.Sleep(time.Millisecond) {
+				for self, s := range f.All() {
+					if fault := s.Engine.ClusterHealth(false); fault != nil {
+						t.Fatalf("server %d: %s", self, fault.Error)
+					}
+				}
+			}
+		}
 	})
 }
