@@ -150,7 +150,10 @@ func TestAlternates(t *testing.T) {
 			t.Error(answer)
 		}
 		f.Until("$JS.API.STREAM.CREATE.M", `{"name":"M","mirror":{"name":"S"},"num_replicas":3}`, `"did_create":true`)
-		f.Until("$JS.API.STREAM.INFO.M", "", `"alternates":[{"name":"M","cluster":""},{"name":"S","cluster":""}]`)
+		f.Until("$JS.API.STREAM.INFO.S", "", `"alternates":[{"name":"M","cluster":""},{"name":"S","cluster":""}]`)
+		if answer, _ := f.Request("$JS.API.STREAM.INFO.M", ""); strings.Contains(answer, "alternates") {
+			t.Error(answer)
+		}
 		f.Until("$JS.API.CONSUMER.DURABLE.CREATE.S.one", `{"stream_name":"S","config":{"durable_name":"one","num_replicas":1,"ack_policy":"explicit"}}`, `"name":"one"`)
 		if answer, _ := f.Request("$JS.API.CONSUMER.INFO.S.one", ""); strings.Contains(answer, `"replicas":[`) {
 			t.Error(answer)

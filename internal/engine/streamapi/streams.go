@@ -334,11 +334,7 @@ func (s *Service) alternates(p *partition.Partition) (list []jsapi.StreamAlterna
 	if g == nil {
 		return nil
 	}
-	origin := p.Name
-	if mirror := p.Assignment().Config.Mirror; mirror != nil {
-		origin = mirror.Name
-	}
-	for _, other := range s.accountStreams().withMirrors(origin) {
+	for _, other := range s.accountStreams().withMirrors(p.Name) {
 		list = append(list, jsapi.StreamAlternate{Name: other.Config.Name, Domain: s.Env.Domain, Cluster: g.ClusterOf(other)})
 	}
 	if len(list) < 2 {
