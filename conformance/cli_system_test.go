@@ -41,7 +41,7 @@ var systemCommands = []struct {
 	status int
 	says   []string
 }{
-	{"server list", 0, []string{"N0", "N1", "N2", "2.15.2", "Cluster Overview"}},
+	{"server list", 0, []string{"N0", "N1", "N2", "2.15.3", "Cluster Overview"}},
 	{"server ping 3", 0, []string{"N0", "N1", "N2", "3 replies"}},
 	{"server ping 4", 0, []string{"Missing 1 server(s)"}},
 	{"server info N1", 0, []string{"Server information for N1", "Maximum Payload: 1.0 MiB", "Connections:"}},

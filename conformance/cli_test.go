@@ -157,5 +157,5 @@ func TestCLICredentials(t *testing.T) {
 func TestCLIAccountInfo(t *testing.T) {
 	t.Parallel()
 	s := serve(t, "max_payload: 2048")
-	says(t, natsCLI(t, s, 0, "account", "info"), "2.0 KiB", "2.15.2")
+	says(t, natsCLI(t, s, 0, "account", "info"), "2.0 KiB", "2.15.3")
 }

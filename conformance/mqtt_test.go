@@ -84,7 +84,7 @@ func TestPahoMQTT3(t *testing.T) {
 func TestPahoMQTT5(t *testing.T) {
 	t.Parallel()
 	if *real {
-		t.Skip("nats-server 2.15.2 has no MQTT 5")
+		t.Skip("nats-server 2.15.3 has no MQTT 5")
 	}
 	s, addr := serveMQTT(t)
 	nc := dial(t, s)

@@ -44,7 +44,7 @@ func TestGoClientSeesTheServer(t *testing.T) {
 	s := serve(t, "max_payload: 2048\nclient_advertise: \"127.0.0.1:4333\"")
 	nc := dial(t, s, nats.Name("seer"))
 	got(t, "name", nc.ConnectedServerName(), "S1")
-	got(t, "version", nc.ConnectedServerVersion(), "2.15.2")
+	got(t, "version", nc.ConnectedServerVersion(), "2.15.3")
 	got(t, "max payload", nc.MaxPayload(), 2048)
 	got(t, "headers", nc.HeadersSupported(), true)
 	got(t, "auth", nc.AuthRequired(), false)

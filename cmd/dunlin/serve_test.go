@@ -18,7 +18,7 @@ func TestStartServesAndAnInterruptEndsItInOrder(t *testing.T) {
 	pid := filepath.Join(dir, "pid")
 	r := start(t, dir, "-P", pid, "-m", "-1", "--profile", "-1", "-n", "first")
 	for _, want := range []string{
-		"[INF] Starting dunlin", "Version:  0.1.0 (NATS 2.15.2)", "Git: ", "Name:     first", "ID:       N",
+		"[INF] Starting dunlin", "Version:  0.1.0 (NATS 2.15.3)", "Git: ", "Name:     first", "ID:       N",
 		"Listening for client connections on 127.0.0.1:", "Server is ready",
 	} {
 		r.await(want)

@@ -174,7 +174,7 @@ func (r *run) routeConnect(s script.Step, c *conn) (string, error) {
 func (r *run) routeInfo(s script.Step, c *conn) (string, error) {
 	name := peerName(s, c)
 	fields := map[string]any{
-		"server_id": peerID(name), "server_name": name, "version": "2.15.2", "proto": 3, "go": "go1.26", "host": "127.0.0.1", "port": 4,
+		"server_id": peerID(name), "server_name": name, "version": "2.15.3", "proto": 3, "go": "go1.26", "host": "127.0.0.1", "port": 4,
 		"headers": true, "max_payload": 1 << 20, "cluster": peerCluster(s), "lnoc": true, "lnocu": true, "ln": true,
 	}
 	var wrong error

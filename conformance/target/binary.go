@@ -14,7 +14,7 @@ import (
 
 // The versions of the other programs.
 const (
-	ReferenceVersion = "2.15.2"
+	ReferenceVersion = "2.15.3"
 	referenceModule  = "github.com/nats-io/nats-server/v2@v" + ReferenceVersion
 	cliModule        = "github.com/nats-io/natscli/nats@v0.5.1"
 	nscModule        = "github.com/nats-io/nsc/v2@v2.15.0"

@@ -101,7 +101,7 @@ func (l *leaf) talk(c net.Conn, told chan<- bool) error {
 	if _, err := r.ReadSlice('\n'); err != nil {
 		return fmt.Errorf("leaf node %d waits for INFO: %w", l.id, err)
 	}
-	hello := fmt.Appendf(nil, "CONNECT {\"version\":\"2.15.2\",\"server_id\":\"LEAF%d\",\"name\":\"leaf-%[1]d\",\"cluster\":\"leaf-%[1]d\",\"headers\":true,\"compress_mode\":\"off\",\"protocol\":3}\r\n", l.id)
+	hello := fmt.Appendf(nil, "CONNECT {\"version\":\"2.15.3\",\"server_id\":\"LEAF%d\",\"name\":\"leaf-%[1]d\",\"cluster\":\"leaf-%[1]d\",\"headers\":true,\"compress_mode\":\"off\",\"protocol\":3}\r\n", l.id)
 	for n := range leafSubs {
 		hello = fmt.Appendf(hello, "LS+ bench.leaf.%05d.%02d\r\n", l.id, n)
 	}

@@ -30,7 +30,7 @@ import (
 const redisName = "redis-server"
 
 // NATSVersion is the version of nats-server that is used for comparisons.
-const NATSVersion = "2.15.2"
+const NATSVersion = "2.15.3"
 
 // Program is a server binary.
 type Program struct {

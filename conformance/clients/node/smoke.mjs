@@ -8,7 +8,7 @@ const nc = await connect({ servers, name: "node" });
 const other = await connect({ servers });
 
 await test("server info", async () => {
-  equal(nc.info.version, "2.15.2", "version");
+  equal(nc.info.version, "2.15.3", "version");
   equal(nc.info.headers, true, "headers");
   equal(typeof nc.info.client_id, "number", "client id");
 });

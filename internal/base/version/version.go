@@ -9,7 +9,7 @@ const (
 	// Dunlin is the version of this program.
 	Dunlin = "0.1.0"
 	// NATS is the nats-server version that Dunlin is compatible with. INFO contains it as "version".
-	NATS = "2.15.2"
+	NATS = "2.15.3"
 )
 
 // commitLength is how much of a commit id is shown: enough to be unambiguous in any repository, and short enough for a

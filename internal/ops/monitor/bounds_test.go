@@ -157,7 +157,7 @@ func TestPaceEndsWhenTheClientHasGone(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, _, err := q.search(f, new(pacer).start(ctx), new(scratch), time.Now()); err == nil {
+	if _, err := q.search(f, new(pacer).start(ctx), new(scratch), time.Now()); err == nil {
 		t.Error("went over 20,000 connections for a client that has gone")
 	}
 	w := httptest.NewRecorder()

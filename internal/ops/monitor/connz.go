@@ -141,7 +141,7 @@ func (s connSort) compare(a, b found) int {
 	return cmp.Or(cmp.Compare(a.key, b.key), cmp.Compare(a.id, b.id))
 }
 
-// wants reports whether c passes the filters that do not affect total.
+// wants reports whether c passes the filters for its id, user and MQTT client.
 func (q *connQuery) wants(c *Conn) bool {
 	return (q.cid == 0 || c.ID == q.cid) &&
 		(q.user == "" || c.User == q.user) &&
@@ -185,43 +185,37 @@ func (s *scratch) release() {
 	scratches.Put(s)
 }
 
-// search returns the sorted list of connections that the query selects, and the number that it selected from: the
-// connections of one account if acc is set, otherwise all in that state. The list is in s.
-func (q *connQuery) search(src Source, p *pace, s *scratch, now time.Time) (list []found, total int, err error) {
+// search returns the sorted list of connections that the query selects. The list is in s.
+func (q *connQuery) search(src Source, p *pace, s *scratch, now time.Time) ([]found, error) {
 	s.found = s.found[:0]
 	if q.state != stateClosed {
-		if total, err = q.searchOpen(src, p, s, now); err != nil {
-			return nil, 0, err
+		if err := q.searchOpen(src, p, s, now); err != nil {
+			return nil, err
 		}
 	}
 	if q.state != stateOpen {
 		for _, c := range src.Closed().Snapshot() {
 			if err := p.step(); err != nil {
-				return nil, 0, err
+				return nil, err
 			}
 			if q.acc != "" && c.Account != q.acc {
 				continue
 			}
-			total++
 			if q.wants(&c.Conn) && (q.filter == "" || q.subscribed(slices.Values([][]Sub{c.Subs}))) {
 				s.found = append(s.found, found{id: c.ID, key: q.sort.of(&c.Conn, now), closed: c})
 			}
 		}
 	}
 	s.spare = slices.Grow(s.spare[:0], len(s.found))[:len(s.found)]
-	list, err = sortPaced(p, s.found, s.spare, q.sort.compare)
-	return list, total, err
+	return sortPaced(p, s.found, s.spare, q.sort.compare)
 }
 
-func (q *connQuery) searchOpen(src Source, p *pace, s *scratch, now time.Time) (total int, err error) {
+func (q *connQuery) searchOpen(src Source, p *pace, s *scratch, now time.Time) error {
 	s.ids = src.ConnIDs(s.ids[:0])
 	if err := p.step(); err != nil {
-		return 0, err
+		return err
 	}
 	ids := s.ids
-	if q.acc == "" {
-		total = len(ids)
-	}
 	if q.cid != 0 && q.acc == "" {
 		if slices.Contains(ids, q.cid) {
 			ids = []uint64{q.cid}
@@ -233,7 +227,7 @@ func (q *connQuery) searchOpen(src Source, p *pace, s *scratch, now time.Time) (
 	var c Conn
 	for _, id := range ids {
 		if err := p.step(); err != nil {
-			return 0, err
+			return err
 		}
 		if !q.looks() {
 			s.found = append(s.found, found{id: id})
@@ -242,17 +236,14 @@ func (q *connQuery) searchOpen(src Source, p *pace, s *scratch, now time.Time) (
 		if c = (Conn{}); !src.Conn(id, &c) {
 			continue
 		}
-		if q.acc != "" {
-			if c.Account != q.acc {
-				continue
-			}
-			total++
+		if q.acc != "" && c.Account != q.acc {
+			continue
 		}
 		if q.wants(&c) && (q.filter == "" || q.subscribed(src.ConnSubs(id))) {
 			s.found = append(s.found, found{id: id, key: q.sort.of(&c, now)})
 		}
 	}
-	return total, nil
+	return nil
 }
 
 // shown is a connection on the page, with its details.
@@ -297,10 +288,10 @@ func (h *Handler) connz(w http.ResponseWriter, r *http.Request) {
 	s := scratches.Get().(*scratch)
 	defer s.release()
 	now := time.Now().UTC()
-	list, total, err := q.search(h.source, out.pace, s, now)
+	list, err := q.search(h.source, out.pace, s, now)
 	if err == nil {
 		lo, hi := q.cut(len(list))
-		err = h.writeConnz(out, &q, s, list[lo:hi], total, now)
+		err = h.writeConnz(out, &q, s, list[lo:hi], len(list), now)
 	}
 	if err != nil {
 		h.gone(r, err)

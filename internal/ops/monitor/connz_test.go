@@ -126,17 +126,15 @@ func TestConnzAgainstAModel(t *testing.T) {
 		if state != "open" {
 			pool = append(pool, closed...)
 		}
-		total := 0
 		for _, c := range pool {
 			if acc != "" && c.Account != acc {
 				continue
 			}
-			total++
 			if (user == "" || c.User == user) && (mqtt == "" || c.MQTTClient == mqtt) && (cid == 0 || c.ID == cid) {
 				want = append(want, c)
 			}
 		}
-		now := time.Now()
+		now, total := time.Now(), len(want)
 		slices.SortFunc(want, func(a, b Conn) int { return int(a.ID) - int(b.ID) })
 		sort.SliceStable(want, func(i, j int) bool { return orders[order](&want[i], &want[j], now) })
 		if limit == 0 {

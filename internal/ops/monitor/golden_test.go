@@ -20,7 +20,8 @@ import (
 // The files in testdata are responses of nats-server 2.15.2: "cluster" from a cluster with two clients, two closed ones
 // and a leaf node; "plain" from a single server with default settings; "tls" from one with a token, client certificates
 // and a base path. The tests reconstruct the state from the recordings, put it into a fake, and compare the responses
-// key by key, in order, with all values that do not change over time.
+// key by key, in order, with all values that do not change over time. The total in connz-cid.json was changed to what
+// 2.15.3 reports: the connections that match.
 
 func recorded(t *testing.T, name string) []byte {
 	t.Helper()
