@@ -5,6 +5,7 @@ import (
 	"dunlin/internal/core/account"
 	"dunlin/internal/core/mapping"
 	"dunlin/internal/core/perm"
+	"dunlin/internal/core/tenancy"
 	"dunlin/internal/engine/authn"
 	"dunlin/internal/ops/config"
 )
@@ -33,14 +34,14 @@ type (
 	// Responses let a user answer requests.
 	Responses = perm.Responses
 	// Account is one entry of Options.Accounts.
-	Account = config.Account
+	Account = tenancy.Account
 	// Export is one entry of Account.Exports, Import one of Account.Imports.
-	Export = config.Export
-	Import = config.Import
+	Export = tenancy.Export
+	Import = tenancy.Import
 	// Latency is Export.Latency.
-	Latency = config.Latency
+	Latency = tenancy.Latency
 	// AccountStreams is Account.JetStream, and Streams is Options.Streams.
-	AccountStreams = config.AccountStreams
+	AccountStreams = tenancy.AccountStreams
 	Streams        = config.Streams
 	// Mapping is one subject mapping of an account, or of Options.Mappings.
 	Mapping = mapping.Rule
@@ -86,9 +87,9 @@ const Nothing = account.Nothing
 
 // How a service answers: Export.Response.
 const (
-	ResponseSingle  = config.ResponseSingle
-	ResponseStream  = config.ResponseStream
-	ResponseChunked = config.ResponseChunked
+	ResponseSingle  = tenancy.ResponseSingle
+	ResponseStream  = tenancy.ResponseStream
+	ResponseChunked = tenancy.ResponseChunked
 )
 
 // Problems is the error of options that are invalid or contradict each other. Faults that only show in use, such as an

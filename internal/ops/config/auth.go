@@ -7,6 +7,7 @@ import (
 	"unicode/utf8"
 
 	"dunlin/internal/core/perm"
+	"dunlin/internal/core/tenancy"
 	"dunlin/internal/engine/authn"
 	"dunlin/internal/proto/conflang"
 	"dunlin/internal/proto/subject"
@@ -199,7 +200,7 @@ func (r *reader) finish() {
 	for i, a := range r.accounts {
 		list[i] = a.Account
 	}
-	checkSharing(list, func(where any, format string, args ...any) { r.fail(r.sharedAt[where], format, args...) })
+	tenancy.CheckSharing(list, func(where any, format string, args ...any) { r.fail(r.sharedAt[where], format, args...) })
 	if r.auth != nil && r.auth.callout != nil {
 		r.callout(r.auth.callout)
 	}

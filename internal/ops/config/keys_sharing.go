@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"strings"
 
+	"dunlin/internal/core/tenancy"
 	"dunlin/internal/proto/conflang"
 	"dunlin/internal/proto/subject"
 )
@@ -86,11 +87,11 @@ var exportKeys = schema{title: "exports", keys: []*key{
 func setResponse(_ *reader, x *exportEntry, v *conflang.Value) {
 	switch strings.ToLower(v.Str) {
 	case "stream":
-		x.Response = ResponseStream
+		x.Response = tenancy.ResponseStream
 	case "chunk", "chunked":
-		x.Response = ResponseChunked
+		x.Response = tenancy.ResponseChunked
 	default:
-		x.Response = ResponseSingle
+		x.Response = tenancy.ResponseSingle
 	}
 }
 

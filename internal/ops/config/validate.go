@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"dunlin/internal/core/perm"
+	"dunlin/internal/core/tenancy"
 	"dunlin/internal/engine/authn"
 	"dunlin/internal/proto/conflang"
 	"dunlin/internal/proto/subject"
@@ -257,7 +258,7 @@ func (v *validation) tenants() {
 			v.fail("", "account %q traces %d%% to %q; expected 0 to 100%%, and a subject without wildcards", a.Name, a.TraceSampling, a.TraceDest)
 		}
 	}
-	checkSharing(o.Accounts, func(_ any, format string, args ...any) { v.fail("", format, args...) })
+	tenancy.CheckSharing(o.Accounts, func(_ any, format string, args ...any) { v.fail("", format, args...) })
 	unknown := func(u *authn.User) bool {
 		return u.Account != "" && !known[u.Account] && u.Account != o.SystemAccount
 	}

@@ -16,6 +16,7 @@ import (
 	"dunlin/internal/core/account"
 	"dunlin/internal/core/claims"
 	"dunlin/internal/core/sublist"
+	"dunlin/internal/core/tenancy"
 	"dunlin/internal/engine/directory"
 	"dunlin/internal/engine/jetstream"
 	"dunlin/internal/engine/ocsp"
@@ -39,7 +40,7 @@ type Host interface {
 
 // Update is an account as its JWT describes it.
 type Update struct {
-	*config.Signed
+	*tenancy.Signed
 	Title string
 	New   bool // the account was not in force before
 }
@@ -61,13 +62,13 @@ type Mode struct {
 	Directory *directory.Directory
 
 	mu     sync.RWMutex
-	byID   map[string]*config.Signed // the accounts in force
-	timers map[string]*time.Timer    // fire when the activation token of an import expires
+	byID   map[string]*tenancy.Signed // the accounts in force
+	timers map[string]*time.Timer     // fire when the activation token of an import expires
 }
 
 // New prepares operator mode. No account is loaded yet.
 func New(opts *config.Options, cfg Config) (*Mode, error) {
-	m := &Mode{Config: cfg, byID: make(map[string]*config.Signed), timers: make(map[string]*time.Timer)}
+	m := &Mode{Config: cfg, byID: make(map[string]*tenancy.Signed), timers: make(map[string]*time.Timer)}
 	c, err := m.directoryConfig(opts)
 	if err != nil {
 		return nil, err
@@ -77,7 +78,7 @@ func New(opts *config.Options, cfg Config) (*Mode, error) {
 }
 
 // Account returns the settings of an account that is in force, or nil.
-func (m *Mode) Account(id string) *config.Signed {
+func (m *Mode) Account(id string) *tenancy.Signed {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	return m.byID[id]
@@ -264,7 +265,7 @@ func (m *Mode) Apply(ids []string) {
 			m.Host.Withdraw(id)
 			continue
 		}
-		a := config.ReadSigned(c, m.Directory.Describe, now)
+		a := tenancy.ReadSigned(c, m.Directory.Describe, now)
 		for _, why := range a.Refused {
 			m.Log.Warn(fmt.Sprintf("Account %s (%q): %s", id, c.Name, why))
 		}
@@ -279,7 +280,7 @@ func (m *Mode) Changed(ids []string) { m.Host.Changed(ids) }
 
 // record records that a is in force, or with nil that the account is withdrawn. The account is applied again when the
 // token of one of its imports expires.
-func (m *Mode) record(id string, a *config.Signed) {
+func (m *Mode) record(id string, a *tenancy.Signed) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if t := m.timers[id]; t != nil {

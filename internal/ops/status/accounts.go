@@ -9,6 +9,7 @@ import (
 	"dunlin/internal/core/account"
 	"dunlin/internal/core/mapping"
 	"dunlin/internal/core/perm"
+	"dunlin/internal/core/tenancy"
 	"dunlin/internal/ops/config"
 	"dunlin/internal/ops/system"
 	"dunlin/internal/proto/sysapi"
@@ -84,8 +85,8 @@ func (s *Source) addClaims(info *sysapi.AccountInfo) {
 }
 
 // responseTypes are the names for how a service answers.
-var responseTypes = map[config.Response]string{
-	config.ResponseSingle: "Singleton", config.ResponseStream: "Stream", config.ResponseChunked: "Chunked",
+var responseTypes = map[tenancy.Response]string{
+	tenancy.ResponseSingle: "Singleton", tenancy.ResponseStream: "Stream", tenancy.ResponseChunked: "Chunked",
 }
 
 func exportsOf(a *config.Account) (list []sysapi.ExportInfo) {

@@ -1,4 +1,4 @@
-package config
+package tenancy
 
 import (
 	"fmt"
@@ -36,7 +36,7 @@ func ReadSigned(root *claims.Account, find func(id string) *claims.Account, now 
 	}
 	slices.SortFunc(out.Among, func(a, b *Account) int { return strings.Compare(a.Name, b.Name) }) // of a circle, each account sees the same import refused
 	refused := make(map[any]bool)
-	checkSharing(out.Among, func(where any, format string, args ...any) {
+	CheckSharing(out.Among, func(where any, format string, args ...any) {
 		refused[where] = true
 		if i, ok := where.(*Import); ok && slices.Contains(out.Imports, i) {
 			out.Refused = append(out.Refused, fmt.Sprintf(format, args...))

@@ -1,4 +1,4 @@
-package config
+package tenancy
 
 import (
 	"errors"
@@ -96,7 +96,8 @@ type sharing struct {
 	taken map[*Account][]*Import // the valid ones
 }
 
-func checkSharing(list []*Account, fail func(where any, format string, args ...any)) {
+// CheckSharing checks the exports and imports of accounts, and calls fail with the *Export, *Import or *Latency that is wrong.
+func CheckSharing(list []*Account, fail func(where any, format string, args ...any)) {
 	if !slices.ContainsFunc(list, func(a *Account) bool { return len(a.Exports)+len(a.Imports) > 0 }) {
 		return
 	}
