@@ -42,6 +42,7 @@ var elsewhere = map[string]string{
 	"mqtt.tls":      "TestMQTTOverTLS of servertest",
 	"websocket.tls": "TestWebSocketTLS of servertest", "websocket.port": "TestWebSocketOpens of servertest",
 	"resolver": "TestReloadOfIdentities of servertest", "resolver_preload": "TestReloadOfIdentities of servertest",
+	"operator": "TestReloadRotatesSigningKeys of internal/ops/operator", "allowed_algorithms": "TestAllowedAlgorithms of internal/ops/operator",
 	"resolver_pinned_accounts": "TestReloadOfIdentities of servertest", "default_sentinel": "TestReloadOfIdentities of servertest",
 }
 
@@ -140,6 +141,16 @@ var reloadables = map[string]reloadable{
 		func(o *server.Options) { o.MaxControlLine = 64 },
 		func(t *testing.T, _ *testkit.Server, c *testkit.Client) {
 			c.Send("SUB %s 1\r\n", strings.Repeat("x", 100))
+			wantRest(t, c, "-ERR 'maximum control line exceeded'")
+		},
+	},
+	"max_connect_line": {
+		func(o *server.Options) { o.MaxConnectLine = 10_000 },
+		func(t *testing.T, s *testkit.Server, c *testkit.Client) {
+			long := testkit.Join(t, s.Address(), `"name":"`+strings.Repeat("x", 9000)+`"`)
+			long.Send("SUB %s 1\r\n", strings.Repeat("x", 5000))
+			wantRest(t, long, "-ERR 'maximum control line exceeded'")
+			c.Send("CONNECT {\"name\":%q}\r\n", strings.Repeat("x", 10_000))
 			wantRest(t, c, "-ERR 'maximum control line exceeded'")
 		},
 	},
@@ -309,9 +320,7 @@ func reloadableNames(t *testing.T) (names []string) {
 			}
 			changes, _ := config.Diff(old, next)
 			for _, c := range changes {
-				if !c.Later {
-					names = append(names, c.Name)
-				}
+				names = append(names, c.Name)
 			}
 		}
 	}

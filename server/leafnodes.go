@@ -129,7 +129,7 @@ func (s leafSubsystem) compile(r *rules) error {
 		},
 		Config: link.Config{
 			AuthTimeout: o.AuthTimeout, PingInterval: min(opts.PingInterval, config.LeafPingIntervalMax), MaxPingsOut: opts.MaxPingsOut,
-			MaxPayload: routePayload, MaxLine: routeLine(opts.MaxControlLine), Tracing: tracing(opts),
+			MaxPayload: routePayload, MaxLine: routeLine(opts.MaxControlLine), MaxConnectLine: opts.ConnectLineMax(), Tracing: tracing(opts),
 		},
 		Reconnect: o.Reconnect, NoAdvertise: o.NoAdvertise, Compression: o.Compression.Mode, Thresholds: o.Compression.RTTThresholds, MinVersion: o.MinVersion, MaxSubs: max(opts.MaxSubs, 0),
 		Streams: opts.JetStream || s.cluster != nil || s.gateways != nil,

@@ -34,7 +34,7 @@ func (r *rules) listenerTLS(block string, kind ocsp.Kind, t *TLS, old *tls.Confi
 }
 
 func ocspConfig(o *Options) ocsp.Config {
-	c := ocsp.Config{Mode: ocsp.Mode(o.OCSP.Mode), URLs: o.OCSP.URLs}
+	c := ocsp.Config{Mode: ocsp.Mode(o.OCSP.Mode), URLs: o.OCSP.URLs, ClockSkew: o.OCSP.ClockSkew}
 	c.Cache = ocsp.CacheConfig{Off: o.OCSPCache.Off, Dir: o.OCSPDir(), PreserveRevoked: o.OCSPCache.PreserveRevoked, SaveInterval: cmp.Or(o.OCSPCache.SaveInterval, config.DefaultOCSPSaveInterval)}
 	return c
 }

@@ -5,9 +5,9 @@ import (
 	"dunlin/internal/core/account"
 	"dunlin/internal/core/mapping"
 	"dunlin/internal/core/perm"
-	"dunlin/internal/core/tenancy"
 	"dunlin/internal/engine/authn"
 	"dunlin/internal/ops/config"
+	"dunlin/internal/ops/tenancy"
 )
 
 // Options configures a server. The zero value of a field means the default; Port -1 means any free port. The types of

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"slices"
 
 	"dunlin/internal/ops/config"
 	"dunlin/internal/peer/client"
@@ -47,22 +46,13 @@ func (s *Server) ReloadOptions(opts *Options) error {
 	keepPort(&opts.Cluster.Port, old.Cluster.Port, s.ClusterAddr())
 	keepPort(&opts.Gateway.Port, old.Gateway.Port, s.GatewayAddr())
 	keepPort(&opts.WebSocket.Port, old.WebSocket.Port, s.WebSocketAddr())
-	changes, unsupported := config.Diff(old, opts)
-	var errs []error
-	for _, c := range unsupported {
-		errs = append(errs, fmt.Errorf("config reload not supported for %s: it takes a restart", c.Name))
-	}
-	if len(errs) > 0 {
-		return errors.Join(errs...)
+	changes, err := config.CheckReload(old, opts)
+	if err != nil {
+		return err
 	}
 	r, err := s.compile(opts)
 	if err != nil {
 		return err
-	}
-	for _, name := range opts.Cluster.Accounts {
-		if !slices.Contains(old.Cluster.Accounts, name) && !r.names(name) {
-			return fmt.Errorf("unable to add account %q to the list of dedicated routes: account missing", name)
-		}
 	}
 	if !old.WebSocket.Enabled() {
 		if err := s.webSocket.open(opts); err != nil {

@@ -201,11 +201,6 @@ func compileMappings(opts *Options, of *accountRules, list []mapping.Rule, impor
 	return t, nil
 }
 
-// names reports whether there is an account with this name.
-func (r *rules) names(account string) bool {
-	return slices.ContainsFunc(r.accounts, func(a accountRules) bool { return a.name == account })
-}
-
 // commitAccount applies everything except the imports, which require that all accounts exist.
 func (t *tenants) commitAccount(ar *accountRules) *account.Account {
 	a := t.ensure(ar.name, ar.system)
@@ -272,7 +267,7 @@ func (s *Server) clientConfig(r *rules) *client.Config {
 	o, policy := r.opts, s.nats.policy.Load()
 	cfg := &client.Config{
 		Info:           s.info(o, r.auth),
-		MaxControlLine: int(o.MaxControlLine), MaxPayload: o.MaxPayload,
+		MaxControlLine: int(o.MaxControlLine), MaxConnectLine: o.ConnectLineMax(), MaxPayload: o.MaxPayload,
 		MaxSubs: max(o.MaxSubs, 0), MaxSubTokens: o.MaxSubTokens,
 		Headers: !o.NoHeaderSupport, ProxyProtocol: o.ProxyProtocol,
 		PingInterval: o.PingInterval, MaxPingsOut: o.MaxPingsOut, AuthTimeout: o.Auth.Timeout,

@@ -167,7 +167,7 @@ func (s *streams) streamOptions(o *Options, dir string) jetstream.Options {
 	return jetstream.Options{
 		FS: disk.OS, Dir: dir, Tasks: s.group, Log: s.log, Server: o.ServerName, ID: s.id, Requests: int64(j.RequestQueue), Domain: j.Domain, Keys: vault.Keys{Now: j.Key, Previous: j.PreviousKey}, Strict: !j.Lenient, KeepLeaders: j.KeepLeaders, Version: version.NATS,
 		SyncInterval: j.SyncInterval, BufferedBytes: j.MaxBufferedSize, BufferedMsgs: j.MaxBufferedMsgs, Limits: streamBounds(o),
-		Members: s.members(o), Restart: s.restartStreams,
+		Members: s.members(o), Restart: s.restartStreams, ScopedAcks: o.FeatureFlags[config.FlagScopedAcks],
 	}
 }
 

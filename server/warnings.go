@@ -15,14 +15,8 @@ func (s *Server) warn() {
 	for _, w := range opts.Warnings {
 		s.log.Warn(w.String())
 	}
-	for _, n := range opts.Notes {
-		s.log.Info(n.String())
-	}
-	if off := opts.StreamsOff(); off != "" {
-		s.log.Warn(off)
-	}
-	for _, key := range opts.LaterKeys {
-		s.log.Warn(key.String())
+	for _, text := range opts.Cautions() {
+		s.log.Warn(text)
 	}
 	for _, p := range s.subsystems() {
 		if p.warn != nil {

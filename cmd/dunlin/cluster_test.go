@@ -81,13 +81,13 @@ func TestReloadOfACluster(t *testing.T) {
 
 func TestClusterWithoutAListenerIsToldOf(t *testing.T) {
 	conf := write(t, filepath.Join(t.TempDir(), "d.conf"), "cluster { name: c, routes: [\"nats://127.0.0.1:1\"] }\n")
-	const want = ":1:9: cluster has routes, but no listen or port"
+	const want = ":1:9: cluster has no effect: it has no listen or port"
 	stdout, stderr, code := once(t, "-t", "-c", conf)
-	if code != 0 || !strings.Contains(stderr, "is valid") || !strings.HasPrefix(stderr, "dunlin: note: "+conf+want) {
+	if code != 0 || !strings.Contains(stderr, "is valid") || !strings.HasPrefix(stderr, "dunlin: warning: "+conf+want) {
 		t.Errorf("%q, %q, exit code %d", stdout, stderr, code)
 	}
 	r := start(t, t.TempDir(), "-c", conf)
-	r.await("[INF] " + conf + want)
+	r.await("[WRN] " + conf + want)
 	r.await("Server is ready")
 	if len(r.ports.Cluster) != 0 {
 		t.Errorf("it listens on %v", r.ports.Cluster)

@@ -30,6 +30,7 @@ var sections = []section{
 		{"-n, --name, --server_name", "<name>", "Name of the server (default: its id)"},
 		{"-c, --config", "<file>", "Configuration file; flags override it"},
 		{"-t", "", "Check the configuration file and exit"},
+		{"--test_reload", "<file>", "With -t: also check whether a reload can change to this file;\nthe exit code is 3 if that takes a restart"},
 		{"-P, --pid", "<file>", "Write the process id to this file"},
 		{"--ports_file_dir", "<dir>", "Write dunlin_<pid>.ports, with all URLs, to this directory"},
 		{"--client_advertise", "<host:port>", "Address that clients are told to connect to"},
@@ -63,7 +64,7 @@ var sections = []section{
 		{"--tls", "", "Require TLS"},
 		{"--tlscert", "<file>", "Certificate of the server"},
 		{"--tlskey", "<file>", "Key of that certificate"},
-		{"--tlsverify", "", "Require TLS, and a certificate from each client"},
+		{"--tlsverify", "", "Require TLS, and a certificate from each client;\n--tlsverify=optional also accepts clients without one"},
 		{"--tlscacert", "<file>", "CA certificates to check client certificates with"},
 	}},
 	{"JetStream", []flagHelp{

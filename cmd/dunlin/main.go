@@ -7,10 +7,13 @@
 //	dunlin dev                run a cluster on this machine; dunlin -h lists the other commands
 //
 // The server accepts all flags of nats-server; dunlin -h lists them. The exit code is 0 after a clean shutdown and 1 if
-// something was wrong, which is then printed to standard error, one problem per line.
+// something was wrong, which is then printed to standard error, one problem per line. With --test_reload, it is 3 if
+// the new configuration is valid but takes a restart.
 package main
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -26,6 +29,9 @@ import (
 // program starts each message, and is the process name that --signal looks for.
 const program = "dunlin"
 
+// exitRestart is the exit code of --test_reload for a change that takes a restart.
+const exitRestart = 3
+
 func main() {
 	os.Exit(run(os.Args[1:], os.Stdout, os.Stderr))
 }
@@ -33,6 +39,9 @@ func main() {
 func run(args []string, stdout, stderr *os.File) int {
 	if err := dispatch(args, stdout, stderr); err != nil {
 		complain(stderr, err)
+		if errors.Is(err, config.ErrRestart) {
+			return exitRestart
+		}
 		return 1
 	}
 	return 0
@@ -94,15 +103,37 @@ func check(flags *config.Flags, stderr io.Writer) error {
 	if err != nil {
 		return err
 	}
-	for _, n := range opts.Notes {
-		fmt.Fprintf(stderr, "%s: note: %s\n", program, n)
+	printCautions(stderr, opts)
+	verdict := fmt.Sprintf("%s: configuration file %s is valid (%s)\n", program, flags.ConfigFile, opts.ConfigDigest)
+	if flags.TestReload != "" {
+		if err := checkReload(flags, opts, stderr); err != nil {
+			return err
+		}
+		verdict += fmt.Sprintf("%s: configuration file %s can be reloaded\n", program, flags.TestReload)
 	}
-	if off := opts.StreamsOff(); off != "" {
-		fmt.Fprintf(stderr, "%s: warning: %s\n", program, off)
-	}
-	for _, key := range opts.LaterKeys {
-		fmt.Fprintf(stderr, "%s: warning: %s\n", program, key)
-	}
-	_, err = fmt.Fprintf(stderr, "%s: configuration file %s is valid (%s)\n", program, flags.ConfigFile, opts.ConfigDigest)
+	_, err = io.WriteString(stderr, verdict)
 	return err
+}
+
+// checkReload reads the file named by --test_reload as a server that runs with opts would at a reload.
+func checkReload(flags *config.Flags, opts *config.Options, stderr io.Writer) error {
+	reloading := *flags
+	reloading.ConfigFile, reloading.Test = flags.TestReload, false
+	next, err := load(&reloading, false)
+	if err != nil {
+		return err
+	}
+	printCautions(stderr, next)
+	next.ServerName = cmp.Or(next.ServerName, opts.ServerName) // a running server keeps its name
+	_, err = config.CheckReload(opts, next)
+	return err
+}
+
+func printCautions(w io.Writer, opts *config.Options) {
+	for _, warning := range opts.Warnings { // only the file of --test_reload can have any
+		fmt.Fprintf(w, "%s: warning: %s\n", program, warning)
+	}
+	for _, text := range opts.Cautions() {
+		fmt.Fprintf(w, "%s: warning: %s\n", program, text)
+	}
 }

@@ -95,7 +95,7 @@ dunlin \- a messaging server for NATS clients
 		r.flags(c.sections())
 	}
 	r.WriteString(`.SH EXIT STATUS
-0 after an orderly end; 1 if something was wrong, which standard error or the log explains.
+0 after an orderly end; 1 if something was wrong, which standard error or the log explains; 3 if the file of \-\-test_reload takes a restart.
 .SH FILES
 .TP
 .I /etc/dunlin/dunlin.conf

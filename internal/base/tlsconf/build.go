@@ -38,8 +38,11 @@ func Build(o *Options) (*tls.Config, error) {
 		cfg.ClientCAs = caPool(o.CAFile, &faults)
 	}
 	// Without a CA file the system's roots decide, as with nats-server.
-	if o.Verify || o.VerifyAndMap || o.CheckKnownURLs {
+	switch {
+	case o.Verify || o.VerifyAndMap || o.CheckKnownURLs:
 		cfg.ClientAuth = tls.RequireAndVerifyClientCert
+	case o.VerifyOptional:
+		cfg.ClientAuth = tls.VerifyClientCertIfGiven
 	}
 	if _, err := ParsePins(o.PinnedCerts); err != nil {
 		faults = append(faults, err)

@@ -20,6 +20,7 @@ type Options struct {
 	ClientOnly           bool     // of a side that only connects: it needs no certificate
 	Insecure             bool     // outgoing connections do not check the peer (routes, leaf nodes)
 	Verify               bool     // the other side must show a certificate
+	VerifyOptional       bool     // without Verify: a certificate is not required, but verified if there is one
 	VerifyAndMap         bool     // Verify, and the certificate names the user
 	CheckKnownURLs       bool     // verify_cert_and_check_known_urls
 	Ciphers              []uint16 // of TLS 1.2, such as tls.TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256
@@ -53,4 +54,9 @@ type OCSPPeer struct {
 // Shows reports whether o has a certificate to show.
 func (o *Options) Shows() bool {
 	return o.CertFile != "" || len(o.Certs) > 0 || len(o.Certificates) > 0
+}
+
+// RequestsCertificate reports whether a listener asks the other side for a certificate.
+func (o *Options) RequestsCertificate() bool {
+	return o.Verify || o.VerifyOptional || o.VerifyAndMap || o.CheckKnownURLs
 }

@@ -16,6 +16,7 @@ type Account struct {
 	Permissions *perm.Permissions
 	set         *perm.Set
 	strict      bool // only signing keys may sign users
+	refuseV1    bool // see Trust.RefuseV1
 }
 
 // Provisional reports whether the account has no JWT yet; see Trust.Provisional.
@@ -49,7 +50,7 @@ func revoked(list jwt.RevocationList, key string, issued int64) bool {
 
 // Activates reports whether the token of im, an import of the account importer, allows it to use the export x of a.
 func (a *Account) Activates(importer string, im *jwt.Import, x *jwt.Export, now time.Time) bool {
-	if im.Token == "" {
+	if im.Token == "" || a.refuseV1 && IsV1(im.Token) {
 		return false
 	}
 	act, err := jwt.DecodeActivationClaims(im.Token)

@@ -17,6 +17,8 @@ import (
 type Trust struct {
 	// Operators are those with a known JWT, in the order of the configuration.
 	Operators []*jwt.OperatorClaims
+	// RefuseV1 refuses the JWTs of accounts, users and activations if they have version 1.
+	RefuseV1 bool
 	// issuers are the keys that may sign accounts. The value tells whether the operator requires accounts to sign with
 	// signing keys only.
 	issuers map[string]bool
@@ -81,10 +83,13 @@ func (t *Trust) Account(text string) (*Account, error) {
 	if !ok {
 		return nil, fmt.Errorf("%w: account %s (%q) is signed by %s", ErrUntrusted, c.Subject, c.Name, c.Issuer)
 	}
+	if t.RefuseV1 && IsV1(text) {
+		return nil, fmt.Errorf("account %s (%q): %w", c.Subject, c.Name, ErrV1)
+	}
 	if err := invalid(c); err != nil {
 		return nil, fmt.Errorf("the JWT of account %s (%q) is invalid: %w", c.Subject, c.Name, err)
 	}
-	a := &Account{AccountClaims: c, Text: text, strict: strict, Permissions: permissions(&c.DefaultPermissions)}
+	a := &Account{AccountClaims: c, Text: text, strict: strict, refuseV1: t.RefuseV1, Permissions: permissions(&c.DefaultPermissions)}
 	if a.set, err = perm.Compile(a.Permissions); err != nil {
 		return nil, fmt.Errorf("the default permissions of account %s (%q) cannot be used: %w", c.Subject, c.Name, err)
 	}
@@ -94,7 +99,15 @@ func (t *Trust) Account(text string) (*Account, error) {
 // Provisional returns an account whose JWT is not known yet. It has no limits and no signing keys, so only users that
 // its own key has signed can log in, and none if an operator requires signing keys.
 func (t *Trust) Provisional(id string) *Account {
-	return &Account{AccountClaims: jwt.NewAccountClaims(id), strict: slices.Contains(slices.Collect(maps.Values(t.issuers)), true)}
+	return &Account{AccountClaims: jwt.NewAccountClaims(id), refuseV1: t.RefuseV1, strict: slices.Contains(slices.Collect(maps.Values(t.issuers)), true)}
+}
+
+// Recheck returns a, which was accepted under an earlier configuration, as it is to be used under this one.
+func (t *Trust) Recheck(a *Account) (*Account, error) {
+	if a.Provisional() {
+		return t.Provisional(a.Subject), nil
+	}
+	return t.Account(a.Text)
 }
 
 // ErrUntrusted is the reason for refusing an account that no trusted operator has signed.

@@ -19,6 +19,7 @@ type User struct {
 	*jwt.UserClaims
 	Account  string // public key of the user's account
 	answered bool   // the JWT comes from an auth callout service
+	text     string // the JWT
 }
 
 // userMax bounds the JWT of a user; a CONNECT line is shorter.
@@ -36,7 +37,7 @@ func ReadUser(text string) (*User, error) {
 	if err := invalid(c); err != nil {
 		return nil, fmt.Errorf("the user's JWT is invalid: %w", err)
 	}
-	u := &User{UserClaims: c, Account: c.Issuer}
+	u := &User{UserClaims: c, Account: c.Issuer, text: text}
 	if c.IssuerAccount != "" {
 		u.Account = c.IssuerAccount
 	}
@@ -99,6 +100,8 @@ func (a *Account) Admit(u *User, at *Login) (*Grant, error) {
 		return nil, errors.New("the user's JWT is for another account")
 	case !ok:
 		return nil, errors.New("the user's JWT is signed by a key that the account does not have")
+	case a.refuseV1 && IsV1(u.text):
+		return nil, ErrV1
 	case a.Expired(at.Now):
 		return nil, ErrAccountExpired
 	case !a.InForce(at.Now):

@@ -86,6 +86,9 @@ func newEntry(r *Rule) (*entry, error) {
 	if !subject.Valid(r.Source) {
 		return nil, &RuleError{Source: r.Source, Err: fmt.Errorf("subject %q is not a valid subject", r.Source)}
 	}
+	if err := (Accounts{}).Check(r.Source); err != nil {
+		return nil, &RuleError{Source: r.Source, Err: err}
+	}
 	e := &entry{}
 	seen := map[string]bool{}
 	for _, d := range r.Destinations {

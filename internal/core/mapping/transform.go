@@ -144,6 +144,9 @@ func checkDestination(tokens []string) error {
 		case i > 0 && tokens[i-1] == ">":
 			return destinationError(errTransform, token)
 		case isCall(token):
+			if err := (Accounts{}).Check(token); err != nil {
+				return err
+			}
 			if _, _, ok := call(token); !ok {
 				return destinationError(errUnknown, token)
 			}

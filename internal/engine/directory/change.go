@@ -56,7 +56,7 @@ func (d *Directory) describe(fresh []*claims.Account, gone []string, anyway bool
 	changed := make(map[string]bool)
 	for _, a := range fresh {
 		old := d.described[a.Subject]
-		if old != nil && (old.Text == a.Text || !anyway && !a.Stamp().Newer(old.Stamp())) {
+		if old != nil && !anyway && (old.Text == a.Text || !a.Stamp().Newer(old.Stamp())) {
 			continue
 		}
 		d.links(old, false)
@@ -121,7 +121,7 @@ func (d *Directory) Configure(ctx context.Context, c Config) {
 		switch {
 		case err == nil:
 			fresh = append(fresh, a)
-		case errors.Is(err, resolver.ErrUnknown) || errors.Is(err, claims.ErrUntrusted):
+		case errors.Is(err, resolver.ErrUnknown) || errors.Is(err, claims.ErrUntrusted) || errors.Is(err, claims.ErrV1):
 			gone = append(gone, id)
 		default: // a resolver that is down must not end all connections
 			d.log.Warn(fmt.Sprintf("The JWT of an account cannot be read again and stays as it is: %v", err))
@@ -129,9 +129,34 @@ func (d *Directory) Configure(ctx context.Context, c Config) {
 	}
 	d.changing.Lock()
 	defer d.changing.Unlock()
-	fresh = slices.DeleteFunc(fresh, d.outdated)
+	fresh, gone = d.recheckRest(c.Trust, slices.DeleteFunc(fresh, d.outdated), gone)
 	affected, _ := d.describe(fresh, gone, true)
 	d.apply(slices.Compact(slices.Sorted(slices.Values(slices.Concat(affected, d.Loaded())))))
+}
+
+// recheckRest adds the loaded accounts that keep their JWT to fresh or gone, because the operator may no longer have the
+// key that signed them, or may now require signing keys. The caller holds changing.
+func (d *Directory) recheckRest(trust *claims.Trust, fresh []*claims.Account, gone []string) ([]*claims.Account, []string) {
+	fresh = slices.DeleteFunc(fresh, func(a *claims.Account) bool { return a == d.Current(a.Subject) }) // not read again
+	decided := make(map[string]bool)
+	for _, a := range fresh {
+		decided[a.Subject] = true
+	}
+	for _, id := range gone {
+		decided[id] = true
+	}
+	for _, id := range d.Loaded() {
+		kept := d.Current(id)
+		if decided[id] || kept == nil {
+			continue
+		}
+		if a, err := trust.Recheck(kept); err == nil {
+			fresh = append(fresh, a)
+		} else {
+			gone = append(gone, id)
+		}
+	}
+	return fresh, gone
 }
 
 // outdated reports whether a is older than the JWT in force, which was pushed in the meantime.

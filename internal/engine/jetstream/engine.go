@@ -42,6 +42,8 @@ type Options struct {
 	Strict  bool       // refuse requests with unknown fields
 	// KeepLeaders leaves the leaders of streams where they are, however uneven their distribution.
 	KeepLeaders bool
+	// ScopedAcks puts the domain and the account into the subjects of acknowledgements and flow control.
+	ScopedAcks bool
 
 	// Skew is the error of the system's clock, in simulations.
 	Skew func() time.Duration
@@ -144,7 +146,7 @@ func (e *Engine) newEnv() *partition.Env {
 	q := &quota.Server{Files: quota.NewFiles(o.FS, o.Files), Disk: &quota.Disk{FS: o.FS, Dir: o.Dir, Lock: e.lock, Log: o.Log, Clock: now}}
 	q.SetLimits(o.Limits)
 	env := partition.NewEnv(partition.Options{
-		Server: o.Server, ID: o.ID, Version: o.Version, Domain: o.Domain, Dir: o.Dir, Log: o.Log, Tasks: e.tasks, Clock: now, Quota: q,
+		Server: o.Server, ID: o.ID, Version: o.Version, Domain: o.Domain, ScopedAcks: o.ScopedAcks, Dir: o.Dir, Log: o.Log, Tasks: e.tasks, Clock: now, Quota: q,
 		SyncInterval: o.SyncInterval, BufferedBytes: o.BufferedBytes, BufferedMsgs: o.BufferedMsgs,
 		SegmentBytes: o.SegmentBytes, RemoveMsgs: o.RemoveMsgs, CheckpointBytes: checkpoint, Ledger: &e.ledger,
 	})

@@ -449,3 +449,33 @@ func TestCacheOff(t *testing.T) {
 		t.Errorf("without a cache the issuer is asked %d times, want 2", n)
 	}
 }
+
+// TestStapleFromTheFuture: allowed_clockskew decides whether a responder's clock may be ahead.
+func TestStapleFromTheFuture(t *testing.T) {
+	testkit.NothingLeft(t)
+	ca := testkit.NewAuthority(t)
+	ca.Respond().Edit(func(r *ocsp.Response) (*x509.Certificate, crypto.Signer) {
+		r.ThisUpdate = time.Now().Add(3 * time.Minute)
+		return nil, nil
+	})
+	pair := ca.Issue("node")
+	for skew, want := range map[time.Duration]bool{0: false, 5 * time.Minute: true} {
+		s := testkit.Start(t, &server.Options{
+			TLS:  &server.TLS{CertFile: pair.CertFile, KeyFile: pair.KeyFile, CAFile: ca.File},
+			OCSP: server.OCSP{Mode: "always", ClockSkew: skew}, OCSPCache: server.OCSPCache{Off: true},
+		})
+		if got := staple(t, s.Addr(), ca.Client(), true) != nil; got != want {
+			t.Errorf("with a tolerance of %v, stapled: %t", skew, got)
+		}
+	}
+}
+
+// TestAlwaysNeedsAResponder: a server that can never staple must not pretend to.
+func TestAlwaysNeedsAResponder(t *testing.T) {
+	ca := testkit.NewAuthority(t)
+	pair := ca.Issue("node")
+	_, err := server.New(&server.Options{TLS: &server.TLS{CertFile: pair.CertFile, KeyFile: pair.KeyFile, CAFile: ca.File}, OCSP: server.OCSP{Mode: "always"}})
+	if err == nil || !strings.Contains(err.Error(), "names no responder") {
+		t.Error(err)
+	}
+}

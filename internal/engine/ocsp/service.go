@@ -1,6 +1,7 @@
 package ocsp
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -28,7 +29,11 @@ type Config struct {
 	Mode  Mode
 	URLs  []string // responders for the server's own certificates, instead of those named in the certificates
 	Cache CacheConfig
+	// ClockSkew is the tolerance for the times in staples; 0 = DefaultClockSkew, negative = none.
+	ClockSkew time.Duration
 }
+
+func (c *Config) skew() time.Duration { return max(cmp.Or(c.ClockSkew, DefaultClockSkew), 0) }
 
 // CacheConfig configures the cache of answers.
 type CacheConfig struct {
@@ -100,7 +105,7 @@ func (p *Plan) Secure(name string, kind Kind, o *tlsconf.Options, cfg *tls.Confi
 	if !o.AskRevoked && stapled && (kind == Router || kind == Gateway) {
 		c := p.service.checks(kind, o)
 		// Not every version staples, and the responder may be unreachable from here.
-		c.rules.AllowUnreachable, c.strict = true, false
+		c.rules.AllowUnreachable, c.rules.ClockSkew, c.strict = true, p.cfg.skew(), false
 		cfg.VerifyConnection = c.verify
 	}
 	return nil

@@ -21,7 +21,7 @@ import (
 type Mode string
 
 // The modes. ModeAuto and ModeMust staple for certificates that demand it, ModeAlways for all. With ModeMust and
-// ModeAlways, the server does not start if a certificate was revoked or its issuer is unknown.
+// ModeAlways, the server does not start if a certificate was revoked, or its issuer or responder is unknown.
 const (
 	ModeAuto   Mode = "auto"
 	ModeMust   Mode = "must"
@@ -43,8 +43,9 @@ type own struct {
 	name         string // of its block
 	cert, issuer *x509.Certificate
 	urls         []string
-	next         time.Time // when to ask again; for the goroutine that renews
-	status       int       // as last logged; also for that goroutine
+	skew         time.Duration // tolerance for the times in answers
+	next         time.Time     // when to ask again; for the goroutine that renews
+	status       int           // as last logged; also for that goroutine
 }
 
 // tlsFeature is the extension with which a certificate demands TLS features; statusRequest means stapling.
@@ -114,11 +115,11 @@ func (p *Plan) staple(name string, cfg *tls.Config) (any bool, err error) {
 			urls = responders(leaf.OCSPServer)
 		}
 		issuer, err := issuerOf(leaf, c, cfg)
-		if err != nil && p.cfg.Mode.strict() {
-			return false, fmt.Errorf("%s: ocsp mode %s needs a response for the certificate %q, but %w", name, p.cfg.Mode, leaf.Subject, err)
-		}
 		if err == nil && len(urls) == 0 {
 			err = errors.New("it names no responder; set ocsp.url")
+		}
+		if err != nil && p.cfg.Mode.strict() {
+			return false, fmt.Errorf("%s: ocsp mode %s needs a response for the certificate %q, but %w", name, p.cfg.Mode, leaf.Subject, err)
 		}
 		if err != nil {
 			p.warn("%s: no OCSP response can be stapled to the certificate %q: %v", name, leaf.Subject, err)
@@ -126,7 +127,7 @@ func (p *Plan) staple(name string, cfg *tls.Config) (any bool, err error) {
 		}
 		any = true
 		if !slices.ContainsFunc(p.own, func(o *own) bool { return o.cert.Equal(leaf) }) {
-			p.own = append(p.own, &own{name: name, cert: leaf, issuer: issuer, urls: urls, status: ocsp.Good})
+			p.own = append(p.own, &own{name: name, cert: leaf, issuer: issuer, urls: urls, skew: p.cfg.skew(), status: ocsp.Good})
 		}
 	}
 	if any {
@@ -196,7 +197,7 @@ func (s *Service) keepStapled(ctx context.Context, o *own) {
 
 // renew asks about o again unless its answer is recent, and sets the next time.
 func (s *Service) renew(ctx context.Context, o *own) {
-	valid := func(a *answer) error { return a.current(time.Now(), DefaultClockSkew, DefaultTTL) }
+	valid := func(a *answer) error { return a.current(time.Now(), o.skew, DefaultTTL) }
 	a := s.cache.get(o.cert, o.issuer)
 	if a == nil || valid(a) != nil {
 		a = cmp.Or(s.stapleOf(o.cert.Raw), revocation(a)) // the cache may have dropped it to make room

@@ -57,7 +57,7 @@ func (e *Env) apiOf(external string) string {
 
 // replyScope is the scope of the subjects at which clients acknowledge current deliveries.
 func (t *Tenant) replyScope() string {
-	if t.Env.Neighbour.Load() != nil {
+	if t.Env.ScopedAcks || t.Env.Neighbour.Load() != nil {
 		return t.scope
 	}
 	return ""

@@ -35,6 +35,8 @@ type Options struct {
 	Domain  string // "" = none
 	Dir     string
 
+	ScopedAcks bool // always deliver with the longer reply subjects: see jsapi.Scoped
+
 	SyncInterval    time.Duration // how much of the latest acknowledged data a crash may lose
 	BufferedBytes   int64         // how much may wait in one inbox
 	BufferedMsgs    int

@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -40,8 +41,8 @@ func (e *Env) NewTenant(acc *account.Account, limits *jsapi.AccountLimits) *Tena
 		Quota: e.Quota.NewAccount(limits), Env: e, Account: acc, partitions: map[string]*Partition{},
 		Client: local.New(acc, e.Tasks, "", rand.Uint64()),
 	}
-	if e.HasDomain() {
-		t.scope = jsapi.Scope(e.Domain, acc.Name)
+	if e.HasDomain() || e.ScopedAcks {
+		t.scope = jsapi.Scope(cmp.Or(e.Domain, "_"), acc.Name)
 	}
 	return t
 }

@@ -6,9 +6,10 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"dunlin/internal/core/mapping"
 	"dunlin/internal/core/perm"
-	"dunlin/internal/core/tenancy"
 	"dunlin/internal/engine/authn"
+	"dunlin/internal/ops/tenancy"
 	"dunlin/internal/proto/conflang"
 	"dunlin/internal/proto/subject"
 )
@@ -126,6 +127,9 @@ func (r *reader) subjectList(v *conflang.Value, path string, queues bool) []stri
 			r.fail(item.Pos, "%q in %s is not a valid subject; expected %s", item.Str, path, expected)
 			continue
 		}
+		if (mapping.Accounts{}).Check(strings.Fields(item.Str)...) != nil {
+			r.note(item.Pos, "the function in %q has no effect in %s: permissions take it literally; write the hash itself", item.Str, path)
+		}
 		list = append(list, item.Str)
 	}
 	return list
@@ -199,6 +203,7 @@ func (r *reader) finish() {
 	list := make([]*Account, len(r.accounts))
 	for i, a := range r.accounts {
 		list[i] = a.Account
+		a.ResolveHashes()
 	}
 	tenancy.CheckSharing(list, func(where any, format string, args ...any) { r.fail(r.sharedAt[where], format, args...) })
 	if r.auth != nil && r.auth.callout != nil {

@@ -18,7 +18,7 @@ import (
 )
 
 // TestScripts runs testdata/scripts: "read" prints what a configuration sets
-// as JSON, or all mistakes, then warnings; "start" what Validate says; "diff"
+// as JSON, or all mistakes, then warnings; "start" what Validate says; "cautions" what has no effect; "diff"
 // the changes between the last two that were read.
 func TestScripts(t *testing.T) {
 	datadriven.Walk(t, "testdata/scripts", func(t *testing.T, path string) {
@@ -36,7 +36,7 @@ func TestScripts(t *testing.T) {
 				fmt.Fprintf(&b, "note: %s\n", n)
 			}
 			for _, l := range o.LaterKeys {
-				fmt.Fprintf(&b, "later: %s\n", l)
+				fmt.Fprintf(&b, "ignored: %s\n", l)
 			}
 			switch d.Cmd {
 			case "read":
@@ -47,6 +47,9 @@ func TestScripts(t *testing.T) {
 					return b.String() + err.Error() + "\n"
 				}
 				return b.String() + "starts\n"
+			case "cautions":
+				o.SetDefaults()
+				return strings.Join(o.Cautions(), "\n")
 			case "diff":
 				o.SetDefaults()
 				before, last = last, o

@@ -18,6 +18,7 @@ const (
 	DefaultPort                  = 4222
 	DefaultMaxConnections        = 64 * 1024
 	DefaultMaxControlLine        = 4096
+	DefaultMaxConnectLine        = 64 << 10 // where clients log in with JWTs
 	DefaultMaxPayload            = 1 << 20
 	DefaultMaxPending            = 64 << 20
 	DefaultMaxClosedClients      = 10_000
@@ -78,6 +79,7 @@ func (o *Options) SetDefaults() {
 	o.MQTT.setDefaults()
 	o.WebSocket.setDefaults(o)
 	o.setOperatorDefaults()
+	o.resolveHashes()
 	fill(&o.Streams.MaxBufferedSize, DefaultMaxBufferedSize)
 	fill(&o.Streams.MaxBufferedMsgs, DefaultMaxBufferedMsgs)
 	fill(&o.Streams.MaxConsumers, DefaultMaxConsumers)
@@ -85,6 +87,27 @@ func (o *Options) SetDefaults() {
 		fill(&o.SystemAccount, DefaultSystemAccount)
 	}
 	o.Auth.OpenToRest = o.onlySystem()
+}
+
+// resolveHashes does for the options of a program what the reader does for a file.
+func (o *Options) resolveHashes() {
+	for _, a := range append([]*Account{{Name: GlobalAccount, Mappings: o.Mappings}}, o.Accounts...) {
+		if a != nil {
+			a.ResolveHashes()
+		}
+	}
+}
+
+// ConnectLineMax returns the limit for CONNECT lines. It is not filled in as a default, because it follows other options
+// at a reload. An operator who has lowered max_control_line wants short lines, even with JWTs.
+func (o *Options) ConnectLineMax() int {
+	switch {
+	case o.MaxConnectLine > 0:
+		return int(o.MaxConnectLine)
+	case o.MaxControlLine >= DefaultMaxControlLine && (o.Operator.On() || o.Auth.Callout != nil):
+		return int(max(o.MaxControlLine, DefaultMaxConnectLine))
+	}
+	return int(o.MaxControlLine)
 }
 
 // onlySystem says that only the system account is defined, and that
@@ -153,7 +176,7 @@ func (o *Options) Clone() *Options {
 	}
 	c.Mappings = cloneMappings(o.Mappings)
 	c.OCSP.URLs = slices.Clone(o.OCSP.URLs)
-	c.Tags = slices.Clone(o.Tags)
+	c.Tags, c.AllowedAlgorithms = slices.Clone(o.Tags), slices.Clone(o.AllowedAlgorithms)
 	c.Metadata, c.DefaultDomains = maps.Clone(o.Metadata), maps.Clone(o.DefaultDomains)
 	c.FeatureFlags = maps.Clone(o.FeatureFlags)
 	c.Later = slices.Clone(o.Later)
@@ -162,7 +185,6 @@ func (o *Options) Clone() *Options {
 	c.Notes = slices.Clone(o.Notes)
 	c.places = maps.Clone(o.places)
 	c.defined = slices.Clone(o.defined)
-	c.settled = maps.Clone(o.settled)
 	return &c
 }
 

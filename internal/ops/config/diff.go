@@ -1,8 +1,8 @@
 package config
 
 import (
+	"errors"
 	"fmt"
-	"maps"
 	"net/url"
 	"reflect"
 	"slices"
@@ -16,13 +16,10 @@ import (
 
 // Change is one option that differs between two configurations.
 type Change struct {
-	Name string // key of the top level, or the path of a key of a later area
+	Name string // path of the key
 	// Old and New are what to show of the values; empty for options that are
 	// too large to show or hold secrets.
 	Old, New string
-	// Later: the key belongs to an area that this version does not serve, so
-	// that the change has no effect.
-	Later bool
 }
 
 // String is the change as a log line has it.
@@ -46,7 +43,7 @@ type option struct {
 func options() []option {
 	var all []option
 	for _, k := range top.keys {
-		if k.bind == nil || k.later != "" {
+		if k.bind == nil {
 			continue
 		}
 		all = append(all, option{k.name, k.reload, k.secret, func(o *Options) any {
@@ -68,7 +65,8 @@ func options() []option {
 	hidden("default_js_domain", false, func(o *Options) any { return o.DefaultDomains })
 	hidden("feature_flags", false, func(o *Options) any { return o.FeatureFlags })
 	hidden("mappings", true, func(o *Options) any { return o.Mappings })
-	hidden("operator", false, func(o *Options) any { return o.Operator.JWTs })
+	hidden("operator", false, func(o *Options) any { return o.Operator.identities() })
+	hidden("operator", true, func(o *Options) any { return o.Operator.JWTs })
 	hidden("resolver.type", false, func(o *Options) any { return o.Operator.Resolver.Type })
 	hidden("resolver.dir", false, func(o *Options) any { return o.Operator.Resolver.Dir })
 	hidden("resolver", true, func(o *Options) any { return o.Operator.Resolver })
@@ -254,8 +252,29 @@ func Diff(old, new *Options) (changes, unsupported []Change) {
 			unsupported = append(unsupported, c)
 		}
 	}
-	unsupported = append(unsupported, remoteUnsupported(old, new)...)
-	return append(changes, laterChanges(old, new)...), append(unsupported, laterUnsupported(old, new)...)
+	return changes, append(unsupported, remoteUnsupported(old, new)...)
+}
+
+// ErrRestart is in the error of a reload whose configuration is valid, but which takes a restart.
+var ErrRestart = errors.New("config reload not supported")
+
+// CheckReload returns the changes from old to new, or why a running server cannot make them. Both have their defaults.
+func CheckReload(old, new *Options) ([]Change, error) {
+	changes, unsupported := Diff(old, new)
+	var errs []error
+	for _, c := range unsupported {
+		errs = append(errs, fmt.Errorf("%w for %s: it takes a restart", ErrRestart, c.Name))
+	}
+	if len(errs) > 0 {
+		return nil, errors.Join(errs...)
+	}
+	v := validation{o: new}
+	for _, name := range new.Cluster.Accounts {
+		if !slices.Contains(old.Cluster.Accounts, name) && !v.hasAccount(name) {
+			return nil, fmt.Errorf("unable to add account %q to the list of dedicated routes: account missing", name)
+		}
+	}
+	return changes, nil
 }
 
 // closesDoor says that no_auth_user goes together with the user it named, or alone if that is
@@ -276,53 +295,6 @@ func same(a, b any) bool {
 		}
 	}
 	return reflect.DeepEqual(a, b)
-}
-
-func laterChanges(old, new *Options) (changes []Change) {
-	before := make(map[string]string)
-	for _, l := range old.LaterKeys {
-		before[l.Path] = l.digest
-	}
-	for _, l := range new.LaterKeys {
-		digest, ok := before[l.Path]
-		delete(before, l.Path)
-		if !ok || digest != l.digest {
-			changes = append(changes, Change{Name: l.Path, Later: true})
-		}
-	}
-	for _, l := range old.LaterKeys {
-		if _, gone := before[l.Path]; gone {
-			changes = append(changes, Change{Name: l.Path, Later: true})
-		}
-	}
-	return changes
-}
-
-// laterUnsupported goes by what nats-server refuses, so that a file that is
-// taken over here would be there. A block that comes or goes is named once.
-func laterUnsupported(old, new *Options) (unsupported []Change) {
-	differ := make(map[string]bool)
-	for _, settled := range []map[string]map[string]string{old.settled, new.settled} {
-		for area, keys := range settled {
-			k := top.find(area)
-			gone := old.settled[area] == nil || new.settled[area] == nil
-			whole := (k == nil || !k.reload) && gone
-			for path, digest := range keys {
-				switch {
-				case whole:
-					differ[area] = true
-				case old.settled[area][path] != digest || new.settled[area][path] != digest:
-					differ[path] = true
-				}
-			}
-		}
-	}
-	for _, path := range slices.Sorted(maps.Keys(differ)) {
-		if differ[path] {
-			unsupported = append(unsupported, Change{Name: path, Later: true})
-		}
-	}
-	return unsupported
 }
 
 // shownMax keeps one change on one line of a log.

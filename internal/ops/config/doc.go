@@ -17,5 +17,5 @@
 // Invariants: a reader reports all mistakes of a file, one a line with file,
 // line and column, and never panics whatever the file holds. No message
 // contains the value of a key that is a secret. A key that nats-server knows
-// is either obeyed or named in Options.LaterKeys.
+// either has its effect or is named in Options.Cautions.
 package config

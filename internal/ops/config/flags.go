@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strconv"
 	"strings"
 
 	"dunlin/internal/base/tlsconf"
@@ -16,6 +17,7 @@ import (
 type Flags struct {
 	ConfigFile string // -c
 	Test       bool   // -t: check the configuration and exit
+	TestReload string // --test_reload: with Test, the file that is to replace ConfigFile by a reload
 	Signal     string // -sl: "signal" or "signal=pid", for another process
 	Version    bool
 	Help       bool
@@ -37,7 +39,6 @@ type givenFlag struct {
 type flagDef struct {
 	names []string
 	kind  conflang.Kind // String, Int or Bool
-	later string
 	apply func(o *Options, g *givenFlag) error
 	// places are what the flag says instead of the file: see Options.places.
 	places []string
@@ -81,7 +82,7 @@ var optionFlags = []*flagDef{
 	toggle(func(o *Options, on bool) { o.Trace, o.TraceVerbose = on, on }, "VV"),
 	toggle(func(o *Options, on bool) { o.Debug, o.Trace = on, on }, "DV"),
 	toggle(func(o *Options, on bool) { o.Debug, o.Trace, o.TraceVerbose = on, on, on }, "DVV"),
-	number(func(o *Options, n int) { o.LogSizeLimit = int64(n) }, "log_size_limit"),
+	number(func(o *Options, n int) { o.LogSizeLimit = int64(n) }, "log_size_limit").sets("logfile_size_limit"),
 	number(func(o *Options, n int) { o.MaxTracedMsgLen = n }, "max_traced_msg_len"),
 	credential(func(o *Options) *string { return &o.Auth.Username }, "user"),
 	credential(func(o *Options) *string { return &o.Auth.Password }, "pass"),
@@ -100,15 +101,15 @@ var optionFlags = []*flagDef{
 	tlsFlag(func(t *tlsconf.Options, g *givenFlag) { t.CertFile = g.text }, conflang.String, "tlscert"),
 	tlsFlag(func(t *tlsconf.Options, g *givenFlag) { t.KeyFile = g.text }, conflang.String, "tlskey"),
 	tlsFlag(func(t *tlsconf.Options, g *givenFlag) { t.CAFile = g.text }, conflang.String, "tlscacert"),
-	tlsFlag(func(t *tlsconf.Options, g *givenFlag) { t.Verify = g.on }, conflang.Bool, "tlsverify"),
+	tlsFlag(func(t *tlsconf.Options, g *givenFlag) { t.Verify, t.VerifyOptional = g.on, g.text != "" }, conflang.Bool, "tlsverify"),
 	toggle(func(o *Options, on bool) { o.JetStream = on }, "js", "jetstream"),
 	text(func(o *Options) *string { return &o.StoreDir }, "sd", "store_dir"),
 	clusterFlag(setClusterListen, conflang.String, "cluster_listen", "cluster").sets("cluster.host", "cluster.port"),
 	clusterFlag(setClusterRoutes, conflang.String, "routes").sets("cluster.routes"),
 	clusterFlag(func(c *Cluster, g *givenFlag) error { c.Name = g.text; return nil }, conflang.String, "cluster_name").sets("cluster.name"),
 	clusterFlag(func(c *Cluster, g *givenFlag) error { c.Advertise = g.text; return nil }, conflang.String, "cluster_advertise").sets("cluster.cluster_advertise"),
-	clusterFlag(func(c *Cluster, g *givenFlag) error { c.NoAdvertise = g.on; return nil }, conflang.Bool, "no_advertise"),
-	clusterFlag(func(c *Cluster, g *givenFlag) error { c.ConnectRetries = g.count; return nil }, conflang.Int, "connect_retries"),
+	clusterFlag(func(c *Cluster, g *givenFlag) error { c.NoAdvertise = g.on; return nil }, conflang.Bool, "no_advertise").sets("cluster.no_advertise"),
+	clusterFlag(func(c *Cluster, g *givenFlag) error { c.ConnectRetries = g.count; return nil }, conflang.Int, "connect_retries").sets("cluster.connect_retries"),
 }
 
 func text(field func(o *Options) *string, names ...string) *flagDef {
@@ -153,6 +154,19 @@ func tlsFlag(set func(t *tlsconf.Options, g *givenFlag), kind conflang.Kind, nam
 	}}
 }
 
+// setVerify reads the value of --tlsverify: a boolean, or optional.
+func (g *givenFlag) setVerify(value string) (err error) {
+	if strings.EqualFold(value, "optional") {
+		g.on, g.text = false, value
+		return nil
+	}
+	g.text = ""
+	if g.on, err = strconv.ParseBool(value); err != nil {
+		return errors.New("expected true, false or optional")
+	}
+	return nil
+}
+
 func tlsOf(o *Options) *tlsconf.Options {
 	if o.TLS == nil {
 		o.TLS = new(tlsconf.Options)
@@ -182,6 +196,7 @@ func (f *Flags) own() []ownFlag {
 	return []ownFlag{
 		{[]string{"c", "config"}, &f.ConfigFile},
 		{[]string{"t"}, &f.Test},
+		{[]string{"test_reload"}, &f.TestReload},
 		{[]string{"sl", "signal"}, &f.Signal},
 		{[]string{"v", "version"}, &f.Version},
 		{[]string{"h", "help"}, &f.Help},
@@ -212,10 +227,12 @@ func ParseFlags(args []string) (*Flags, error) {
 		for _, n := range d.names {
 			g := &givenFlag{def: d, name: n}
 			found[n] = g
-			switch d.kind {
-			case conflang.Bool:
+			switch {
+			case n == "tlsverify":
+				set.BoolFunc(n, "", g.setVerify)
+			case d.kind == conflang.Bool:
 				set.BoolVar(&g.on, n, false, "")
-			case conflang.Int:
+			case d.kind == conflang.Int:
 				set.IntVar(&g.count, n, 0, "")
 			default:
 				set.StringVar(&g.text, n, "", "")
@@ -248,6 +265,9 @@ func ParseFlags(args []string) (*Flags, error) {
 	if f.Test && f.ConfigFile == "" && !f.Help && !f.Version {
 		return nil, errors.New("-t checks a configuration file, and none is named; expected -c <file>, too")
 	}
+	if f.TestReload != "" && !f.Test && !f.Help && !f.Version {
+		return nil, errors.New("--test_reload can only be used together with -t")
+	}
 	return f, nil
 }
 
@@ -270,8 +290,8 @@ func (f *Flags) Given(names ...string) bool {
 	return slices.ContainsFunc(f.given, func(g *givenFlag) bool { return slices.Contains(names, g.name) })
 }
 
-// Apply lets the command line override options. Areas that are not served yet
-// are recorded as with a file. The error is of type *Problems, one for each
+// Apply lets the command line override options.
+// The error is of type *Problems, one for each
 // flag that makes no sense.
 func (f *Flags) Apply(o *Options) error {
 	if f.ConfigFile != "" && o.ConfigFile == "" {
@@ -294,11 +314,6 @@ func (f *Flags) Apply(o *Options) error {
 				o.places = make(map[string]conflang.Pos)
 			}
 			o.places[place] = at
-		}
-		if g.def.later != "" && (g.def.kind != conflang.Bool || g.on) {
-			path := "--" + g.def.names[len(g.def.names)-1]
-			o.Later = append(o.Later, path)
-			o.LaterKeys = append(o.LaterKeys, LaterKey{Path: path, Area: g.def.later, digest: g.text})
 		}
 	}
 	if f.Given("routes") && len(o.Cluster.Routes) > 0 && !o.Cluster.Enabled() && len(bad.List) == 0 {

@@ -47,6 +47,7 @@ func TestFlagsOverrideTheFile(t *testing.T) {
 		{"--tls=false --tlsverify=false", func(o *Options) bool { return o.TLS == nil }},
 		{"--tlsverify --tls=false --tlscert no --tlskey " + key, func(o *Options) bool { return o.TLS == nil }},
 		{"--tlscert= --tlskey= --tlscacert= --tlsverify=false", func(o *Options) bool { return o.TLS == nil }},
+		{"--tlsverify=Optional --tlscert " + cert + " --tlskey " + key, func(o *Options) bool { return o.TLS.VerifyOptional && !o.TLS.Verify }},
 		{"--tlsverify --tlscert " + cert + " --tlskey " + key + " --tlscacert " + cert, func(o *Options) bool { return o.TLS.Verify && o.TLS.CAFile == cert }},
 	} {
 		f, err := ParseFlags(strings.Fields(test.args))
@@ -121,7 +122,7 @@ func TestWrongFlags(t *testing.T) {
 	}
 }
 
-// The names of nats-server 2.15.2's help.
+// The names of nats-server 2.15.3's help.
 func TestAllFlagsAreKnown(t *testing.T) {
 	var known []string
 	for _, names := range FlagNames() {
@@ -129,7 +130,7 @@ func TestAllFlagsAreKnown(t *testing.T) {
 	}
 	for _, name := range strings.Fields(`a addr net p port n name server_name P pid m http_port ms https_port c config t sl signal
 		client_advertise ports_file_dir l log T logtime logtime_utc s syslog r remote_syslog D debug V trace VV DV DVV
-		log_size_limit max_traced_msg_len js jetstream sd store_dir user pass auth tls tlscert tlskey tlsverify tlscacert
+		log_size_limit max_traced_msg_len js jetstream sd store_dir user pass auth tls tlscert tlskey tlsverify tlscacert test_reload
 		routes cluster cluster_name no_advertise cluster_advertise connect_retries cluster_listen profile h help v version help_tls`) {
 		if !slices.Contains(known, name) {
 			t.Errorf("the flag %s is not known", name)

@@ -233,7 +233,7 @@ var tenantKeys = []*key{
 	{name: "no_system_account", alias: []string{"no_system", "no_sys_acc"}, takes: tBool, def: "false", doc: "Run without a system account.", bind: opt(func(o *Options) any { return &o.NoSystemAccount })},
 	rateLimitsKey("What each account may publish in a second, and how often its clients may log in, unless the account has rate_limits of its own. The system account has no such limits.", func(ctx any) *account.RateLimits { return &ctx.(*Options).RateLimits }),
 	{name: "mappings", alias: []string{"maps"}, takes: tMap, reload: true, doc: "Subject mappings of the default account: from subject to subject, or to a list with weights.",
-		set: setOpt(func(r *reader, o *Options, v *conflang.Value) { o.Mappings = r.mappings(v, "mappings") })},
+		set: setOpt(func(r *reader, o *Options, v *conflang.Value) { o.Mappings = r.mappings(v, GlobalAccount) })},
 }
 
 // accountKey describes one account, whatever its name.
@@ -254,10 +254,10 @@ var accountKeys = schema{title: "an account", keys: []*key{
 				a.users = append(a.users, u)
 			}
 		}},
-	{name: "nkey", takes: tStr, doc: "Public nkey of the account.", check: validKey("a public account nkey (A...)", nkeys.IsValidPublicAccountKey), bind: in(func(a *accountEntry) any { return &a.Nkey })},
+	{name: "nkey", takes: tStr, doc: "Public nkey of the account.", ignored: "accounts in a configuration are known by their names", check: validKey("a public account nkey (A...)", nkeys.IsValidPublicAccountKey), bind: in(func(a *accountEntry) any { return &a.Nkey })},
 	{name: "mappings", alias: []string{"maps"}, takes: tMap, doc: "Subject mappings of the account.",
 		set: setIn(func(r *reader, a *accountEntry, v *conflang.Value) {
-			a.Mappings = append(a.Mappings, r.mappings(v, "mappings")...)
+			a.Mappings = append(a.Mappings, r.mappings(v, a.Name)...)
 		})},
 	{name: "default_permissions", takes: tMap, doc: "Permissions of users without their own.", inner: &permissionKeys,
 		open: openPermissions, close: func(_ *reader, ctx, child any, _ conflang.Pos) {

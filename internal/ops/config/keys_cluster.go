@@ -11,12 +11,7 @@ import (
 // clusterKey is the cluster block. What it says a server takes over while it
 // runs, but for the rows that say restart.
 var clusterKey = &key{name: "cluster", takes: tMap, reload: true, doc: "Servers that act as one: a message reaches its subscribers on all of them, and those with jetstream share streams. Without a port the block only sets the name.", inner: &clusterKeys,
-	open: func(_ *reader, ctx any, _ conflang.Pos, _ string) any { return &ctx.(*Options).Cluster },
-	close: func(r *reader, _, child any, at conflang.Pos) {
-		if c := child.(*Cluster); c.Port == 0 && len(c.Routes) > 0 {
-			r.note(at, "cluster has routes, but no listen or port, so that this server joins no cluster; expected one of them")
-		}
-	}}
+	open: func(_ *reader, ctx any, _ conflang.Pos, _ string) any { return &ctx.(*Options).Cluster }}
 
 var clusterKeys = schema{title: "cluster", keys: []*key{
 	{name: "name", takes: tStr, restart: true, def: "generated", check: clusterName, doc: "Name of the cluster, the same on all its servers.", bind: in(func(c *Cluster) any { return &c.Name })},

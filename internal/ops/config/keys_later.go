@@ -7,10 +7,6 @@ import (
 	"dunlin/internal/proto/conflang"
 )
 
-// The keys in this file belong to areas that this version does not serve.
-// They are checked as closely as nats-server -t checks them, so that a file
-// that it refuses is refused here, too, and stored nowhere.
-
 var onOffWords = []string{"enabled", "enable", "disabled", "disable"}
 
 var compressionKey = &key{name: "compression", takes: tBool | tStr | tMap, doc: "Compression: off, accept, s2_fast, s2_better, s2_best or s2_auto.", inner: &schema{title: "compression", keys: []*key{

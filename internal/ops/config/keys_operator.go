@@ -1,6 +1,7 @@
 package config
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/nats-io/nkeys"
@@ -13,7 +14,7 @@ func resolver(field func(r *Resolver) any) func(any) any {
 }
 
 var operatorKeys = []*key{
-	{name: "operator", alias: []string{"operators", "roots", "root", "root_operators", "root_operator"}, takes: tStr | tStrs, doc: "Operator JWTs, or files that contain them. Accounts and users then come as JWTs.", check: checkOperators,
+	{name: "operator", alias: []string{"operators", "roots", "root", "root_operators", "root_operator"}, takes: tStr | tStrs, sometimes: "new JWTs of the same operators", doc: "Operator JWTs, or files that contain them. Accounts and users then come as JWTs.", check: checkOperators,
 		set: setOpt(func(_ *reader, o *Options, v *conflang.Value) { o.Operator.JWTs, _ = operatorJWTs(v) })},
 	{name: "trusted_keys", alias: []string{"trusted"}, takes: tStrOrs, doc: "Public nkeys of operators, instead of their JWTs.", check: checkTrustedKeys, bind: opt(func(o *Options) any { return &o.Operator.Keys })},
 	{name: "resolver", alias: []string{"account_resolver", "accounts_resolver"}, takes: tStr | tMap, reload: true, lasting: true, doc: "Where account JWTs come from: MEMORY, URL(\"...\"), or a map.", check: checkResolver,
@@ -39,8 +40,8 @@ var operatorKeys = []*key{
 			{name: "hard_delete", takes: tBool, def: "false", doc: "Remove the JWT of a deleted account, instead of renaming its file.", bind: resolver(func(r *Resolver) any { return &r.HardDelete })},
 			{name: "interval", takes: tDuration, def: "1m", doc: "How often servers compare their JWTs.", bind: resolver(func(r *Resolver) any { return &r.Interval })},
 			{name: "timeout", takes: tDuration, def: "1.9s", doc: "Time to fetch a JWT.", bind: resolver(func(r *Resolver) any { return &r.Timeout })},
-			{name: "url", takes: tAny, doc: "Ignored."},
-			{name: "delete", takes: tAny, doc: "Ignored."},
+			{name: "url", takes: tAny, doc: "URL of a web server.", ignored: "write resolver: URL(\"...\") instead"},
+			{name: "delete", takes: tAny, doc: "Allow deleting accounts.", ignored: "use allow_delete instead"},
 		}}},
 	{name: "resolver_tls", takes: tMap, reload: true, doc: "TLS to a URL resolver.", inner: &linkTLSKeys, open: openTLS,
 		close: func(r *reader, ctx, child any, _ conflang.Pos) {
@@ -53,6 +54,15 @@ var operatorKeys = []*key{
 	{name: "resolver_pinned_accounts", takes: tStrOrs, nullable: true, reload: true, doc: "The only accounts whose users may connect to this server, beside the system account.", check: validKeys("public account nkeys (A...)", nkeys.IsValidPublicAccountKey),
 		bind: opt(func(o *Options) any { return &o.Operator.Pinned })},
 	{name: "default_sentinel", takes: tStr, secret: true, reload: true, doc: "User JWT for connections that present none. It must be a bearer token.", bind: opt(func(o *Options) any { return &o.Operator.Sentinel })},
+	{name: "allowed_algorithms", takes: tStrOrs, def: "ed25519", reload: true, doc: "Accepted signatures. ed25519 accepts JWTs of versions 1 and 2; ed25519-nkey only version 2. One of them must be in the list: ML-DSA-44, ML-DSA-65 and ML-DSA-87 are not supported, and cause a warning.",
+		bind: opt(func(o *Options) any { return &o.AllowedAlgorithms }), set: setOpt(func(r *reader, o *Options, v *conflang.Value) {
+			if len(o.AllowedAlgorithms) == 0 {
+				r.fail(v.Pos, "allowed_algorithms is empty; expected ed25519 or ed25519-nkey, or no such key")
+			}
+			if slices.ContainsFunc(o.AllowedAlgorithms, isPostQuantum) {
+				r.note(v.Pos, "ML-DSA in allowed_algorithms has no effect: only Ed25519 keys and JWTs are accepted")
+			}
+		})},
 }
 
 func setPreload(_ *reader, o *Options, v *conflang.Value) {

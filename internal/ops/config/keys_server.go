@@ -3,6 +3,7 @@ package config
 import (
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -49,10 +50,10 @@ var listenerKeys = []*key{
 		set: setOpt(func(_ *reader, o *Options, _ *conflang.Value) { o.Tags = tags(o.Tags) })},
 	{name: "server_metadata", takes: tMap, reload: true, doc: "Names and values that describe this server in monitoring.", set: setOpt(setMetadata), inner: &schema{title: "server_metadata", free: &key{name: "<name>", takes: tStr, doc: "Any name and value."}}},
 	{name: "default_js_domain", takes: tMap, doc: "Domain of the streams that an account's clients use on a server without streams of its own.", set: setOpt(setDefaultDomains), inner: &schema{title: "default_js_domain", free: &key{name: "<account>", takes: tStr, doc: "Domain of the account."}}},
-	{name: "feature_flags", takes: tMap, doc: "Switches for behaviour that is being introduced.", set: setOpt(setFeatureFlags), inner: &schema{title: "feature_flags", free: &key{name: "<flag>", takes: tBool, doc: "One flag; unknown flags are stored and reported."}}},
+	{name: "feature_flags", takes: tMap, doc: "Switches for behaviour that is being introduced.", set: setOpt(setFeatureFlags), inner: &schema{title: "feature_flags", free: &key{name: "<flag>", takes: tBool, doc: "One flag. With js_ack_fc_v2, the subjects of acknowledgements and flow control include the domain and the hash of the account. Other flags have no effect and cause a warning."}}},
 	{name: "proxy_protocol", takes: tBool, def: "false", doc: "Clients connect through a proxy that sends a PROXY protocol header (v1 or v2).", bind: opt(func(o *Options) any { return &o.ProxyProtocol })},
 	{name: "no_header_support", takes: tBool, def: "false", doc: "Refuse message headers.", bind: opt(func(o *Options) any { return &o.NoHeaderSupport })},
-	{name: "disable_sublist_cache", alias: []string{"no_sublist_cache"}, takes: tBool, def: "false", doc: "Accepted without effect: instead of one cache of the server, each publisher has its own.", bind: opt(func(o *Options) any { return &o.DisableSublistCache })},
+	{name: "disable_sublist_cache", alias: []string{"no_sublist_cache"}, takes: tBool, def: "false", doc: "Switch off the cache of matching subscriptions.", ignored: "each publisher has its own small cache", bind: opt(func(o *Options) any { return &o.DisableSublistCache })},
 	{name: "no_fast_producer_stall", takes: tBool, def: "false", reload: true, doc: "Drop messages for a consumer that lags instead of slowing its producers down.", bind: opt(func(o *Options) any { return &o.NoFastProducerStall })},
 }
 
@@ -102,6 +103,7 @@ var limitKeys = []*key{
 	{name: "max_subscriptions", alias: []string{"max_subs"}, takes: tInt, def: "no limit", doc: "Maximum number of subscriptions on one connection.", bind: opt(func(o *Options) any { return &o.MaxSubs })},
 	{name: "max_sub_tokens", alias: []string{"max_subscription_tokens"}, takes: tInt, def: "no limit", doc: "Maximum number of tokens in the subject of a subscription.", check: between(1, 255), bind: opt(func(o *Options) any { return &o.MaxSubTokens })},
 	{name: "max_control_line", takes: tInt, def: "4KB", reload: true, doc: "Longest protocol line of a client. A subject or queue name has at most 16 KiB in any case.", bind: opt(func(o *Options) any { return &o.MaxControlLine })},
+	{name: "max_connect_line", takes: tInt, def: "max_control_line; at least 64KB with an operator or auth callout", reload: true, doc: "Longest CONNECT line of a client or leaf node, which may contain a large JWT. Leaf nodes may always send 8 KiB.", check: between(0, math.MaxInt32), bind: opt(func(o *Options) any { return &o.MaxConnectLine })},
 	{name: "max_payload", takes: tInt, def: "1MB", reload: true, doc: "Largest message, headers included.", bind: opt(func(o *Options) any { return &o.MaxPayload })},
 	{name: "max_pending", takes: tInt, def: "64MB", doc: "Maximum bytes queued for one client before it is disconnected as a slow consumer.", bind: opt(func(o *Options) any { return &o.MaxPending })},
 	{name: "max_closed_clients", takes: tInt, def: "10000", doc: "How many closed connections monitoring remembers.", check: between(0, 10_000_000), bind: opt(func(o *Options) any { return &o.MaxClosedClients })},
@@ -185,10 +187,16 @@ func (r *reader) checkDefaultDomains() {
 	}
 }
 
+// FlagScopedAcks is the feature flag that selects the longer subjects for acknowledgements.
+const FlagScopedAcks = "js_ack_fc_v2"
+
 func setFeatureFlags(_ *reader, o *Options, v *conflang.Value) {
 	o.FeatureFlags = make(map[string]bool, v.Map.Len())
 	for _, e := range v.Map.Entries() {
 		o.FeatureFlags[e.Key] = e.Value.Bool
+		if e.Key != FlagScopedAcks && e.Value.Bool {
+			o.ignore("feature_flags."+e.Key, e.Pos, "the only flag that Dunlin has is "+FlagScopedAcks)
+		}
 	}
 }
 

@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"strings"
 
-	"dunlin/internal/core/tenancy"
+	"dunlin/internal/ops/tenancy"
 	"dunlin/internal/proto/conflang"
 	"dunlin/internal/proto/subject"
 )
@@ -133,6 +133,12 @@ func closeImport(r *reader, ctx, child any, _ conflang.Pos) {
 		i := child.(*importEntry)
 		if i.Service && i.traces {
 			r.fail(i.at, "the import of service %q has allow_trace, which only a stream can have; the export of a service has its own", i.Subject)
+		}
+		if i.Service && i.Prefix != "" {
+			r.note(i.at, "prefix has no effect in the import of service %q; use to", i.Subject)
+		}
+		if !i.Service && i.Share {
+			r.note(i.at, "share has no effect in the import of stream %q", i.Subject)
 		}
 		a.Imports = append(a.Imports, i.Import)
 		r.sharedAt[i.Import] = i.at

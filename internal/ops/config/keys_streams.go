@@ -37,24 +37,24 @@ var jetStreamKeys = schema{title: "jetstream", keys: []*key{
 	{name: "balance_leaders", restart: true, takes: tBool, def: "true", doc: "Spread the leaders of replicated streams evenly over the servers.", set: setOpt(func(_ *reader, o *Options, v *conflang.Value) { o.Streams.KeepLeaders = !v.Bool })},
 	encryptionKey("key", "Encrypts the files of streams. Take a long random text.", func(s *Streams) *string { return &s.Key }, "ek", "encryption_key"),
 	encryptionKey("prev_key", "The key until now, for the start that changes it.", func(s *Streams) *string { return &s.PreviousKey }, "prev_ek", "prev_encryption_key"),
-	{name: "cipher", restart: true, takes: tStr, words: ciphers, doc: "Has no effect: files are encrypted with AES-256-XTS.", set: func(*reader, any, *conflang.Entry) {}},
+	{name: "cipher", restart: true, takes: tStr, words: ciphers, doc: "Cipher of encrypted files.", ignored: "files are encrypted with AES-256-XTS"},
 	{name: "extension_hint", restart: true, takes: tStr, def: "no_extend", doc: "A leaf node and its hub have streams of their own, as with no_extend. will_extend has no effect.", set: func(r *reader, _ any, e *conflang.Entry) {
 		if !strings.EqualFold(e.Value.Str, "no_extend") {
-			r.later(e, &key{later: laterLeaf}, "jetstream.extension_hint")
+			r.o.ignore("jetstream.extension_hint", e.Pos, "a leaf node and its hub have separate streams")
 		}
 	}},
 	{name: "unique_tag", restart: true, takes: tStr, doc: "Replicas of a stream go to servers whose tags with this prefix differ.", bind: streams(func(s *Streams) any { return &s.UniqueTag })},
-	{name: "max_outstanding_catchup", restart: true, takes: tSize, doc: "Has no effect: a replica that is catching up gets what the others can spare.", set: func(*reader, any, *conflang.Entry) {}},
+	{name: "max_outstanding_catchup", restart: true, takes: tSize, doc: "Maximum bytes in flight to replicas that are catching up.", ignored: "a replica that is catching up gets what the others can spare"},
 	{name: "max_buffered_size", restart: true, takes: tSize, def: "32MB", doc: "Maximum bytes waiting to be stored in one stream.", set: setSize(func(s *Streams) *int64 { return &s.MaxBufferedSize })},
 	{name: "max_buffered_msgs", restart: true, takes: tInt, def: "100000", doc: "Maximum number of messages waiting to be stored in one stream.", bind: streams(func(s *Streams) any { return &s.MaxBufferedMsgs })},
 	{name: "request_queue_limit", restart: true, takes: tInt, def: "10000", check: between(0, 1<<30), doc: "Maximum number of waiting API requests of an account. Those beyond are refused.", bind: streams(func(s *Streams) any { return &s.RequestQueue })},
-	{name: "info_queue_limit", restart: true, takes: tInt, doc: "Has no effect: request_queue_limit holds for all requests.", set: func(*reader, any, *conflang.Entry) {}},
+	{name: "info_queue_limit", restart: true, takes: tInt, doc: "Maximum number of waiting requests for information.", ignored: "request_queue_limit applies to all requests"},
 	{name: "sync_interval", restart: true, alias: []string{"sync"}, takes: tDuration, words: []string{"always"}, def: "always", doc: "Time between two syncs to disk: a crash of the machine can lose the messages acknowledged since the last one. By default a message is synced before it is acknowledged, and always in streams with several replicas.",
 		set: setOpt(func(_ *reader, o *Options, v *conflang.Value) { o.Streams.SyncInterval = duration(v) })},
-	{name: "meta_compact", takes: tInt, check: between(0, 1<<40), doc: "Has no effect: one journal has all logs.", set: func(*reader, any, *conflang.Entry) {}},
-	{name: "meta_compact_size", takes: tSize, check: between(0, 1<<50), doc: "As meta_compact.", set: func(*reader, any, *conflang.Entry) {}},
-	{name: "meta_compact_sync", takes: tBool, doc: "As meta_compact.", set: func(*reader, any, *conflang.Entry) {}},
-	{name: "max_concurrent_io", restart: true, takes: tInt, check: between(4, 8192), doc: "Has no effect: one journal writes for all streams.", set: func(*reader, any, *conflang.Entry) {}},
+	{name: "meta_compact", takes: tInt, check: between(0, 1<<40), doc: "Entries after which the log of the metadata is compacted.", ignored: "the journal releases the space of all logs by itself"},
+	{name: "meta_compact_size", takes: tSize, check: between(0, 1<<50), doc: "The same in bytes.", ignored: "the journal releases the space of all logs by itself"},
+	{name: "meta_compact_sync", takes: tBool, doc: "Wait for that compaction.", ignored: "the journal releases the space of all logs by itself"},
+	{name: "max_concurrent_io", restart: true, takes: tInt, check: between(4, 8192), doc: "Maximum number of concurrent disk operations.", ignored: "one journal writes for all streams"},
 	{name: "limits", takes: tMap, doc: "Limits for what users may request.", open: func(_ *reader, ctx any, _ conflang.Pos, _ string) any { return ctx }, inner: &schema{title: "jetstream.limits", keys: []*key{
 		{name: "max_ack_pending", takes: tInt, doc: "Maximum number of unacknowledged messages of a consumer.", bind: streams(func(s *Streams) any { return &s.MaxAckPending })},
 		{name: "max_ha_assets", takes: tInt, doc: "Maximum number of streams with several replicas that are placed on one server. The server that places them applies its own limit. Consumers do not count: they have no replicas of their own.", bind: streams(func(s *Streams) any { return &s.MaxHAAssets })},
@@ -68,7 +68,7 @@ var jetStreamKeys = schema{title: "jetstream", keys: []*key{
 			{name: "timeout", takes: tDuration, def: "10s", doc: "Time without a message after which a batch that is not complete is abandoned.", bind: streams(func(s *Streams) any { return &s.Batches.Timeout })},
 		}}},
 	}}},
-	{name: "tpm", restart: true, takes: tMap, later: laterEncryption, doc: "Keys sealed by a trusted platform module.", inner: &schema{title: "jetstream.tpm", keys: []*key{
+	{name: "tpm", restart: true, takes: tMap, ignored: "a TPM is not supported; to encrypt the files of streams, set jetstream.key", doc: "Keys sealed by a trusted platform module.", inner: &schema{title: "jetstream.tpm", keys: []*key{
 		{name: "keys_file", takes: tStr, doc: "File with the sealed keys."},
 		secretKey("encryption_password", "Password of the keys file."),
 		secretKey("srk_password", "Password of the storage root key."),
@@ -123,7 +123,7 @@ var accountJetStreamKeys = schema{title: "an account's jetstream", keys: []*key{
 	{name: "memory_max_stream_bytes", alias: []string{"mem_max_stream_bytes"}, takes: tInt, def: "no limit", doc: "Largest stream in memory.", bind: in(func(s *AccountStreams) any { return &s.MemoryStreamBytes })},
 	{name: "disk_max_stream_bytes", alias: []string{"store_max_stream_bytes"}, takes: tInt, def: "no limit", doc: "Largest stream on disk.", bind: in(func(s *AccountStreams) any { return &s.StorageStreamBytes })},
 	{name: "max_ack_pending", takes: tInt, def: "no limit", doc: "Maximum number of unacknowledged messages of a consumer.", bind: in(func(s *AccountStreams) any { return &s.MaxAckPending })},
-	{name: "cluster_traffic", takes: tStr, words: []string{"system", "owner"}, doc: "Has no effect: replication has connections of its own.", set: func(*reader, any, *conflang.Entry) {}},
+	{name: "cluster_traffic", takes: tStr, words: []string{"system", "owner"}, doc: "Account that carries the replication of these streams.", ignored: "replication has its own connections"},
 }}
 
 // streamsLimit stores a limit, of which a file's 0 allows nothing.

@@ -49,7 +49,10 @@ func tlsKeyList(link bool) []*key {
 				t.Certs = append(t.Certs, *p)
 			}},
 		{name: "insecure", takes: tBool, def: "false", doc: "Do not verify the certificates of servers that this one connects to.", bind: in(func(t *tlsBlock) any { return &t.Insecure })},
-		{name: "verify", takes: tBool, def: "false", doc: "The other side must present a certificate signed by an authority in ca_file.", bind: in(func(t *tlsBlock) any { return &t.Verify })},
+		{name: "verify", takes: tBool | tStr, words: []string{"optional"}, def: "false", doc: "The other side must present a certificate signed by an authority in ca_file. With optional, a client may also present none.",
+			set: setIn(func(_ *reader, t *tlsBlock, v *conflang.Value) {
+				t.Verify, t.VerifyOptional = v.Bool, v.Kind == conflang.String
+			})},
 		{name: "verify_and_map", takes: tBool, def: "false", doc: "Like verify, and the certificate names the user.", set: setIn(func(_ *reader, t *tlsBlock, v *conflang.Value) {
 			t.VerifyAndMap = v.Bool
 			t.Verify = t.Verify || v.Bool
@@ -65,12 +68,7 @@ func tlsKeyList(link bool) []*key {
 		{name: "curve_preferences", takes: tStrs, doc: "Key exchanges, in order of preference.", set: setIn(setCurves)},
 		{name: "min_version", takes: tStr, def: `"1.2"`, doc: "Oldest accepted version of TLS.", check: checkVersion, set: setIn(func(_ *reader, t *tlsBlock, v *conflang.Value) { t.MinVersion, _ = tlsconf.VersionByName(v.Str) })},
 		{name: "timeout", takes: tInt | tFloat | tDur, def: "2s", doc: "Time for the handshake; numbers are seconds.", set: setIn(func(_ *reader, t *tlsBlock, v *conflang.Value) { t.Timeout = duration(v) })},
-		{name: "connection_rate_limit", takes: tInt, def: "no limit", doc: "Maximum number of handshakes per second.", bind: in(func(t *tlsBlock) any { return &t.RateLimit }),
-			set: setIn(func(r *reader, _ *tlsBlock, v *conflang.Value) {
-				if link && v.Int > 0 {
-					r.note(v.Pos, "connection_rate_limit is for clients; between servers it has no effect")
-				}
-			})},
+		{name: "connection_rate_limit", takes: tInt, def: "no limit", doc: "Maximum number of handshakes per second.", bind: in(func(t *tlsBlock) any { return &t.RateLimit })},
 		{name: "pinned_certs", takes: tStrs, doc: "Accepted certificates, by the SHA-256 of their public keys in hex.", check: checkPins, set: setIn(func(_ *reader, t *tlsBlock, v *conflang.Value) {
 			t.PinnedCerts = nil
 			for _, s := range strs(v) {
@@ -81,7 +79,7 @@ func tlsKeyList(link bool) []*key {
 		ocspPeerKey,
 	}
 	store := func(name string, t takes, doc string) *key {
-		k := &key{name: name, takes: t, doc: doc, later: laterCertStore}
+		k := &key{name: name, takes: t, doc: doc, ignored: "the Windows certificate store is not supported; use cert_file, key_file and ca_file"}
 		if name == "cert_store" || name == "cert_match_by" {
 			k.check = windowsOnly
 		}
@@ -193,6 +191,9 @@ func (r *reader) checkTLS(t *tlsBlock) {
 				r.fail(t.at, "cipher suite %s is insecure; expected another one, or allow_insecure_cipher_suites: true", c.Name)
 			}
 		}
+	}
+	if t.VerifyOptional && (t.VerifyAndMap || t.CheckKnownURLs) {
+		r.fail(t.at, "tls has verify: optional and also a key that requires a certificate; expected one of them")
 	}
 	if t.CertFile != "" && len(t.Certs) > 0 {
 		r.fail(t.at, "tls has cert_file and also certs; expected one of them")

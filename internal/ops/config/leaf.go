@@ -8,6 +8,7 @@ import (
 	"github.com/nats-io/nkeys"
 
 	"dunlin/internal/base/tlsconf"
+	"dunlin/internal/core/mapping"
 	"dunlin/internal/engine/authn"
 )
 
@@ -176,6 +177,9 @@ func (v *validation) leafNodes() {
 			v.fail("leafnodes.remotes", "entry %d of leafnodes.remotes has the account %q, which is not defined; expected one of accounts", i+1, r.Account)
 		case r.Credentials != "" && r.Nkey != "":
 			v.fail("leafnodes.remotes", "entry %d of leafnodes.remotes has credentials and also an nkey; expected one of them", i+1)
+		}
+		if err := (mapping.Accounts{Own: r.Account, LeafRemote: "known later"}).Check(slices.Concat(r.DenyImports, r.DenyExports)...); err != nil {
+			v.fail("leafnodes.remotes", "entry %d of leafnodes.remotes cannot deny one of its subjects: %v", i+1, err)
 		}
 		v.compression("leafnodes.remotes.compression", &r.Compression)
 		if p := r.Proxy; p != nil && (p.URL == nil || p.URL.Hostname() == "") {

@@ -13,10 +13,12 @@ import (
 
 // mappings reads a map from source subject to destination: a subject, a map
 // with destination and weight, or an array of such maps.
-func (r *reader) mappings(v *conflang.Value, path string) []mapping.Rule {
+func (r *reader) mappings(v *conflang.Value, account string) []mapping.Rule {
+	const path = "mappings"
 	var rules []mapping.Rule
+	own := mapping.Accounts{Own: account}
 	for _, e := range v.Map.Entries() {
-		if !subject.Valid(e.Key) {
+		if !subject.Valid(own.Resolve(e.Key)) {
 			r.fail(e.Pos, "the source %q in %s is not a valid subject; expected tokens between points, without blanks", e.Key, path)
 			continue
 		}
@@ -43,6 +45,7 @@ func (r *reader) mappings(v *conflang.Value, path string) []mapping.Rule {
 		if !ok || len(rule.Destinations) == 0 {
 			continue
 		}
+		own.ResolveRule(&rule)
 		if err := checkRule(&rule); err != nil {
 			r.fail(e.Value.Pos, "the mapping of %q in %s cannot be used: %v", e.Key, path, err)
 			continue

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"path/filepath"
 	"strings"
 	"time"
@@ -15,6 +16,9 @@ type OCSP struct {
 	// always, the server does not start with a certificate that was revoked.
 	Mode string
 	URLs []string // of responders, instead of those that the certificates name
+	// ClockSkew is the accepted difference between the clocks of this server and a responder, for the server's own
+	// staples and those of routes and gateways. 0 = 30 seconds, negative = none.
+	ClockSkew time.Duration
 }
 
 // OCSPCache says how OCSP responses are kept, for the server's certificates and those of others.
@@ -50,10 +54,12 @@ var ocspKeys = []*key{
 				o.OCSP.Mode = "never"
 			}
 		}), open: sameBlock, inner: &schema{title: "ocsp", keys: []*key{
-			{name: "mode", takes: tStr, words: []string{"auto", "always", "never", "must"}, def: "auto", doc: "auto and must: certificates that demand it (must-staple). always: all. With must and always, the server does not start if such a certificate was revoked, or if its issuer is in neither cert_file nor ca_file.",
+			{name: "mode", takes: tStr, words: []string{"auto", "always", "never", "must"}, def: "auto", doc: "auto and must: certificates that demand it (must-staple). always: all. With must and always, the server does not start if such a certificate was revoked, if its issuer is in neither cert_file nor ca_file, or if there is no responder to ask.",
 				set: setOpt(func(_ *reader, o *Options, v *conflang.Value) { o.OCSP.Mode = strings.ToLower(v.Str) })},
 			{name: "urls", takes: tStrs, doc: "Responders to ask instead of those that the certificates name.", bind: opt(func(o *Options) any { return &o.OCSP.URLs })},
 			{name: "url", takes: tStr, doc: "The same, for one.", set: setOpt(func(_ *reader, o *Options, v *conflang.Value) { o.OCSP.URLs = []string{v.Str} })},
+			{name: "allowed_clockskew", takes: tInt | tDur, def: "30s", doc: "Accepted difference between the clocks of the responder and of this server, at most 5 minutes; numbers are seconds. It also applies to the staples of routes and gateways.", check: checkClockSkew,
+				set: setOpt(func(_ *reader, o *Options, v *conflang.Value) { o.OCSP.ClockSkew = cmp.Or(duration(v), -1) })},
 		}}},
 	{name: "ocsp_cache", takes: tBool | tMap, reload: true, def: "true", doc: "How OCSP responses are kept, for certificates of the server and of others.",
 		set: setOpt(func(_ *reader, o *Options, v *conflang.Value) {
@@ -80,6 +86,13 @@ var ocspPeerKey = &key{name: "ocsp_peer", takes: tBool | tMap, def: "false", doc
 		{name: "unknown_is_good", takes: tBool, def: "false", doc: "Accept a certificate that its issuer does not know.", bind: in(func(t *tlsBlock) any { return &t.OCSPPeer.UnknownIsGood })},
 		{name: "allow_when_ca_unreachable", takes: tBool, def: "false", doc: "Accept a certificate if there is no response, unless the last one was that it is revoked.", bind: in(func(t *tlsBlock) any { return &t.OCSPPeer.AllowUnreachable })},
 	}}}
+
+func checkClockSkew(v *conflang.Value) string {
+	if d := duration(v); d < 0 || d > 5*time.Minute {
+		return d.String() + " is out of range; expected 0 to 5m"
+	}
+	return ""
+}
 
 func ocspTime(name, def, doc string, field func(*tlsconf.OCSPPeer) *time.Duration) *key {
 	return &key{name: name, takes: tInt | tFloat | tDur, def: def, doc: doc, set: setIn(func(_ *reader, t *tlsBlock, v *conflang.Value) {

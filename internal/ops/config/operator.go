@@ -6,6 +6,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/nats-io/jwt/v2"
+
 	"dunlin/internal/base/tlsconf"
 	"dunlin/internal/core/claims"
 )
@@ -24,6 +26,52 @@ type Operator struct {
 
 // On reports whether the server is in operator mode.
 func (o *Operator) On() bool { return len(o.JWTs) > 0 || len(o.Keys) > 0 }
+
+// identities returns the sorted public keys of the operators that have a JWT.
+func (o *Operator) identities() (keys []string) {
+	for _, text := range o.JWTs {
+		if op, err := claims.ReadOperator(text); err == nil { // Validate refuses the others
+			keys = append(keys, op.Subject)
+		}
+	}
+	slices.Sort(keys)
+	return keys
+}
+
+// AllowsV1JWTs reports whether JWTs of version 1, whose signature does not cover the header, are accepted.
+func (o *Options) AllowsV1JWTs() bool {
+	return len(o.AllowedAlgorithms) == 0 || slices.ContainsFunc(o.AllowedAlgorithms, func(a string) bool { return strings.EqualFold(a, jwt.AlgorithmNkeyOld) })
+}
+
+// Trust returns whose signatures are valid for accounts.
+func (o *Options) Trust() (*claims.Trust, error) {
+	t, err := claims.NewTrust(o.Operator.JWTs, o.Operator.Keys)
+	if err != nil || o.AllowsV1JWTs() {
+		return t, err
+	}
+	if slices.ContainsFunc(o.Operator.JWTs, claims.IsV1) {
+		return nil, claims.ErrV1
+	}
+	t.RefuseV1 = true
+	return t, nil
+}
+
+func isPostQuantum(algorithm string) bool {
+	return slices.Contains([]string{"ML-DSA-44", "ML-DSA-65", "ML-DSA-87"}, algorithm)
+}
+
+// algorithms refuses a list without Ed25519, because ignoring it would let in the keys that it is meant to keep out.
+func (v *validation) algorithms() {
+	classical := slices.DeleteFunc(slices.Clone(v.o.AllowedAlgorithms), isPostQuantum)
+	if len(classical) == 0 && len(v.o.AllowedAlgorithms) > 0 {
+		v.fail("allowed_algorithms", "allowed_algorithms has only ML-DSA, which is not supported; expected ed25519 or ed25519-nkey, too")
+	}
+	for _, a := range classical {
+		if !strings.EqualFold(a, jwt.AlgorithmNkeyOld) && !strings.EqualFold(a, jwt.AlgorithmNkey) {
+			v.fail("allowed_algorithms", "unsupported algorithm %q in allowed_algorithms; expected ed25519 or ed25519-nkey", a)
+		}
+	}
+}
 
 // Resolver is where account JWTs come from.
 type Resolver struct {
@@ -99,7 +147,7 @@ func (v *validation) operator() {
 		}
 		return
 	}
-	trust, err := claims.NewTrust(op.JWTs, op.Keys)
+	trust, err := o.Trust()
 	if err != nil {
 		v.fail("operator", "operator: %v", err)
 		return

@@ -7,8 +7,8 @@ import (
 	"dunlin/internal/base/tlsconf"
 	"dunlin/internal/core/account"
 	"dunlin/internal/core/mapping"
-	"dunlin/internal/core/tenancy"
 	"dunlin/internal/engine/authn"
+	"dunlin/internal/ops/tenancy"
 	"dunlin/internal/proto/conflang"
 )
 
@@ -129,6 +129,7 @@ type Options struct {
 	MaxSubs                                    int           // subscriptions of one connection; 0 = no limit
 	MaxSubTokens                               int           // tokens in a subject that is subscribed to; 0 = no limit
 	MaxControlLine                             int32         // protocol line of a client; default 4 KB
+	MaxConnectLine                             int32         // arguments of CONNECT; see ConnectLineMax for the default
 	MaxPayload                                 int32         // message with its headers; default 1 MB
 	MaxPending                                 int64         // what may wait for one client; default 64 MB
 	MaxClosedClients                           int           // that monitoring remembers; default 10,000
@@ -163,6 +164,9 @@ type Options struct {
 
 	// Operator has accounts and users come as JWTs.
 	Operator Operator
+	// AllowedAlgorithms are the accepted signatures of JWTs; none = all. With "ed25519-nkey" but not "ed25519", JWTs of
+	// version 1 are refused.
+	AllowedAlgorithms []string
 
 	// Tenants
 	Accounts        []*Account
@@ -177,17 +181,14 @@ type Options struct {
 	DefaultDomains map[string]string
 	FeatureFlags   map[string]bool
 
-	// Later lists the keys that were read and understood but belong to areas
-	// this version does not serve yet (gateway, jetstream, ...), in the order
-	// of the file, each once. The server warns of each at start.
-	Later []string
-	// LaterKeys are the same, each with its place and its area; String gives
-	// the text of the warning.
+	// Later lists the keys of the file that have no effect, each once, and LaterKeys has their positions and the
+	// reasons. Cautions includes them.
+	Later     []string
 	LaterKeys []LaterKey
 	// Warnings are what a server logs and starts in spite of; the flag -t
 	// refuses them.
 	Warnings []Problem
-	// Notes are worth a line in the log and nothing more.
+	// Notes are about what works, but perhaps not as intended. Cautions includes them.
 	Notes []Problem
 	// JetStream keeps messages in streams, in the folder StoreDir. Without one, that is
 	// $STATE_DIRECTORY, which systemd sets, or a folder of the user that the log names.
@@ -203,7 +204,4 @@ type Options struct {
 	places map[string]conflang.Pos
 	// defined are the accounts and users of the file, as Validate names them: user "joe".
 	defined []definition
-	// settled are digests of what only a restart may change of later areas, by
-	// the path of the area's key and that of the key inside.
-	settled map[string]map[string]string
 }

@@ -66,18 +66,14 @@ func (p *Problems) Error() string {
 	return strings.Join(lines, "\n")
 }
 
-// LaterKey is a key that was read and understood, but belongs to an area that
-// this version does not serve yet.
+// LaterKey is a key that was read and checked, but has no effect.
 type LaterKey struct {
-	Path string // "jetstream", "accounts.<name>.imports", "--store_dir" for a flag
-	Area string // "gateways", "JetStream", ...
+	Path string // such as "accounts.<name>.jetstream.cluster_traffic"
+	Area string // why it has no effect
 	Pos  conflang.Pos
-	// digest of what the key says, so that a reload can tell a change.
-	digest string
 }
 
 // String is the text of the warning.
 func (l LaterKey) String() string {
-	msg := l.Path + " has no effect: this version does not serve " + l.Area + " yet"
-	return Problem{Pos: l.Pos, Msg: msg}.String()
+	return Problem{Pos: l.Pos, Msg: l.Path + " has no effect: " + l.Area}.String()
 }

@@ -1,8 +1,6 @@
 package config
 
 import (
-	"crypto/sha256"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
@@ -62,7 +60,6 @@ func Parse(name string, data []byte) (*Options, error) {
 	}
 	r := &reader{o: New(), sharedAt: make(map[any]conflang.Pos)}
 	r.o.places = make(map[string]conflang.Pos)
-	r.o.settled = make(map[string]map[string]string)
 	r.o.ConfigFile = name
 	if abs, err := filepath.Abs(name); err == nil {
 		r.o.ConfigFile = abs
@@ -107,7 +104,7 @@ func readFile(path string, limit int64) ([]byte, error) {
 type reader struct {
 	o        *Options
 	problems []Problem
-	inLater  int // > 0 inside a block that is recorded as a whole
+	ignoring bool // inside a block that has no effect as a whole
 
 	// What can be judged only when the whole file has been read.
 	auth     *authBlock
@@ -198,13 +195,11 @@ func (r *reader) entry(e *conflang.Entry, k *key, at path, ctx any) {
 		return
 	}
 	r.letters(v, path)
-	if r.inLater == 0 {
-		stands := v.Pos
-		if k.whole {
-			stands = e.Pos
-		}
-		r.place(at.general, stands)
+	stands := v.Pos
+	if k.whole {
+		stands = e.Pos
 	}
+	r.place(at.general, stands)
 	if k.takes&tSeconds != 0 && k.takes&tInt == 0 && (v.Kind == conflang.Int || v.Kind == conflang.Float) {
 		r.bareSeconds(v, path)
 	}
@@ -213,13 +208,10 @@ func (r *reader) entry(e *conflang.Entry, k *key, at path, ctx any) {
 			r.warn(v.Pos, "%s: %s", path, msg)
 		}
 	}
-	if k.later != "" && r.inLater == 0 {
-		r.settle(v, k, at.general)
-	}
-	if k.later != "" && r.inLater == 0 && (!switchedOff(v) || k.name == "jetstream" && bare(v)) {
-		r.later(e, k, at.general)
-		r.inLater++
-		defer func() { r.inLater-- }()
+	if why := whyIgnored(k, at.general, v); why != "" && !r.ignoring {
+		r.o.ignore(at.general, e.Pos, why)
+		r.ignoring = true
+		defer func() { r.ignoring = false }()
 	}
 	if ctx != nil && k.bind != nil {
 		r.store(k.bind(ctx), v, path)
@@ -293,21 +285,6 @@ func switchedOff(v *conflang.Value) bool {
 
 // bare reports an empty block, which asks for nothing, unless it is jetstream's.
 func bare(v *conflang.Value) bool { return v.Kind == conflang.Object && v.Map.Len() == 0 }
-
-// later records a key of an area that is not served yet; each path once, so
-// that a thousand accounts with imports do not make a thousand warnings.
-func (r *reader) later(e *conflang.Entry, k *key, path string) {
-	sum := sha256.Sum256(append([]byte(e.Key+"\n"), e.Value.Print()...))
-	for i := range r.o.LaterKeys {
-		if r.o.LaterKeys[i].Path == path {
-			both := sha256.Sum256(append(sum[:], r.o.LaterKeys[i].digest...))
-			r.o.LaterKeys[i].digest = hex.EncodeToString(both[:])
-			return
-		}
-	}
-	r.o.Later = append(r.o.Later, path)
-	r.o.LaterKeys = append(r.o.LaterKeys, LaterKey{Path: path, Area: k.later, Pos: e.Pos, digest: hex.EncodeToString(sum[:])})
-}
 
 // wrong says why a value cannot be the value of k, "" if it can.
 func (k *key) wrong(v *conflang.Value, path string) string {

@@ -55,8 +55,8 @@ func (w *referenceWriter) table(s *schema, path string) {
 			reload = "restart"
 		}
 		doc := k.doc
-		if k.later != "" {
-			doc += " *Not yet: " + k.later + ".*"
+		if k.ignored != "" {
+			doc += " *No effect:* " + k.ignored + "."
 		}
 		if k.inner != nil {
 			doc += " Keys: [" + w.section(k, path) + "](#" + anchor(w.section(k, path)) + ")."
@@ -138,10 +138,21 @@ include "./accounts.conf"       # relative to this file; also allowed in maps
 - The file is in UTF-8 or UTF-16, with any line endings. JSON works, too.
 - The digest that ` + "`-t`" + ` prints, and ` + "`/varz`" + ` shows as ` + "`config_digest`" + `, depends on the settings, not on how they are written.
 
+## Hashes of accounts
+
+These functions stand for one token: the hash that identifies an account in the subjects of acknowledgements with ` + "`js_ack_fc_v2`" + `. They also work in account JWTs, but not in
+permissions or in the transforms of streams.
+
+| function | account | where |
+|---|---|---|
+| ` + "`{{account-hash()}}`" + ` | the own one | mappings, exports, imports, ` + "`deny_imports`" + ` and ` + "`deny_exports`" + ` |
+| ` + "`{{account-hash-import()}}`" + ` | the one that exports | imports |
+| ` + "`{{account-hash-leaf-remote()}}`" + ` | the one at the hub | ` + "`deny_imports`" + ` and ` + "`deny_exports`" + ` |
+
 ## Reading the tables
 
 - *reload* says whether a reload can change the key while the server runs (` + "`dunlin --signal reload`" + `). Keys inside a block follow the block's
   rule, unless they have their own. A reload that changes a key marked *restart* is refused as a whole.
-- *Not yet* marks keys that are read and checked, but have no effect. The server warns about them once, when it starts. A reload may change them where
-  nats-server allows it.
+- *No effect* marks keys that are read and checked, so that a file for nats-server is accepted. ` + "`-t`" + ` and the log warn about each one that is set, and about keys
+  that have no effect where they are, such as ` + "`handshake_first`" + ` in ` + "`cluster.tls`" + ` or an ` + "`mqtt`" + ` block without a port. These warnings do not change the exit code.
 `

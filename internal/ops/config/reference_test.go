@@ -64,7 +64,7 @@ func TestTableIsComplete(t *testing.T) {
 		}
 	})
 	for _, k := range top.keys {
-		if k.later == "" && k.bind == nil && k.set == nil && k.open == nil && k.name != "proxies" {
+		if k.ignored == "" && k.bind == nil && k.set == nil && k.open == nil && k.name != "proxies" {
 			t.Errorf("%s is served, and stored nowhere", k.name)
 		}
 	}

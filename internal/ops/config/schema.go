@@ -30,13 +30,6 @@ const (
 	tSize     = tInt | tSizeText
 )
 
-// areas of keys that this version does not serve yet.
-const (
-	laterLeaf       = "streams that span hub and leaf node"
-	laterEncryption = "encrypted streams"
-	laterCertStore  = "the Windows certificate store"
-)
-
 // key is one row of the table: everything that is known of one key.
 type key struct {
 	name  string
@@ -57,7 +50,8 @@ type key struct {
 	secret    bool // its value never stands in a message
 	nullable  bool // null means nothing, as in nats-server
 	whole     bool // a later problem with it is shown where its name stands, not its value
-	later     string
+	// ignored is why the key has no effect; setting it causes a warning.
+	ignored string
 	// words are the only strings that are taken.
 	words []string
 	// check looks at a value of an accepted kind and says what is wrong.
@@ -67,7 +61,7 @@ type key struct {
 
 	// bind gives the pointer that the value goes to; set does what is more
 	// than storing one value. Both get the context of their block, and are
-	// not called where the block has none (areas of later versions).
+	// not called where the block has none.
 	bind func(ctx any) any
 	set  func(r *reader, ctx any, e *conflang.Entry)
 
@@ -195,10 +189,6 @@ func (k *key) expected() string {
 	}
 	return strings.Join(parts, "")
 }
-
-// mayChange says whether the value may change while the server runs, block
-// being the rule of what the key stands in.
-func (k *key) mayChange(block bool) bool { return k.reload || block && !k.restart }
 
 func (k *key) names() []string { return append([]string{k.name}, k.alias...) }
 

@@ -2,13 +2,14 @@ package config
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
 
 	"dunlin/internal/core/perm"
-	"dunlin/internal/core/tenancy"
 	"dunlin/internal/engine/authn"
+	"dunlin/internal/ops/tenancy"
 	"dunlin/internal/proto/conflang"
 	"dunlin/internal/proto/subject"
 )
@@ -29,6 +30,7 @@ func (o *Options) Validate() error {
 	v.tenants()
 	v.lameDuck()
 	v.units()
+	v.algorithms()
 	v.operator()
 	v.cluster()
 	v.gateway()
@@ -180,6 +182,15 @@ func (v *validation) limits() {
 func (v *validation) streams() {
 	if d := v.o.Streams.Domain; d != "" && (subject.Tokens(d) > 1 || !subject.ValidLiteral(d)) {
 		v.fail("jetstream.domain", "jetstream.domain is %q; expected a word without '.', '*', '>' and blanks", d)
+	}
+	reserved := func(place, domain string) {
+		if slices.Contains([]string{"ACK", "FC", "SNAPSHOT", "EVENT"}, domain) {
+			v.fail(place, "%s is %q, which is reserved for other subjects below $JS; expected another name", place, domain)
+		}
+	}
+	reserved("jetstream.domain", v.o.Streams.Domain)
+	for _, account := range slices.Sorted(maps.Keys(v.o.DefaultDomains)) {
+		reserved("default_js_domain", v.o.DefaultDomains[account])
 	}
 }
 

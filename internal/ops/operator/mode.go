@@ -16,12 +16,12 @@ import (
 	"dunlin/internal/core/account"
 	"dunlin/internal/core/claims"
 	"dunlin/internal/core/sublist"
-	"dunlin/internal/core/tenancy"
 	"dunlin/internal/engine/directory"
 	"dunlin/internal/engine/jetstream"
 	"dunlin/internal/engine/ocsp"
 	"dunlin/internal/engine/resolver"
 	"dunlin/internal/ops/config"
+	"dunlin/internal/ops/tenancy"
 	"dunlin/internal/peer/leafnode"
 	"dunlin/internal/proto/sysapi"
 )
@@ -87,7 +87,7 @@ func (m *Mode) Account(id string) *tenancy.Signed {
 func (m *Mode) directoryConfig(opts *config.Options) (c directory.Config, err error) {
 	o := &opts.Operator
 	c.Timeout = o.Resolver.Timeout
-	if c.Trust, err = claims.NewTrust(o.JWTs, o.Keys); err != nil {
+	if c.Trust, err = opts.Trust(); err != nil {
 		return c, err
 	}
 	if len(o.Pinned) > 0 {
@@ -159,7 +159,7 @@ const cacheMax = 1000
 func (m *Mode) Start(opts *config.Options) error {
 	m.Group.Go("drop unused accounts", func(ctx context.Context) { m.Directory.Sweep(ctx, m.InUse) })
 	m.Group.Go("retry accounts of other servers", func(ctx context.Context) { m.Directory.Retry(ctx, m.peersWant) })
-	m.Group.Go("verify accounts", func(ctx context.Context) { m.verifyPreload(ctx, &opts.Operator) })
+	m.Group.Go("verify accounts", func(ctx context.Context) { m.verifyPreload(ctx, opts) })
 	if opts.Operator.Resolver.Type == config.ResolverNone || opts.SystemAccount == "" || opts.SystemAccount == account.System {
 		return nil
 	}
@@ -184,12 +184,12 @@ func (m *Mode) InUse(id string) bool {
 }
 
 // verifyPreload logs the configured JWTs that are invalid, before a user fails to log in with one.
-func (m *Mode) verifyPreload(ctx context.Context, o *config.Operator) {
-	trust, err := claims.NewTrust(o.JWTs, o.Keys)
+func (m *Mode) verifyPreload(ctx context.Context, opts *config.Options) {
+	trust, err := opts.Trust()
 	if err != nil { // cannot happen: the options have been validated
 		return
 	}
-	for id, text := range o.Preload {
+	for id, text := range opts.Operator.Preload {
 		if ctx.Err() != nil {
 			return
 		}

@@ -9,9 +9,9 @@ import (
 	"dunlin/internal/core/account"
 	"dunlin/internal/core/mapping"
 	"dunlin/internal/core/perm"
-	"dunlin/internal/core/tenancy"
 	"dunlin/internal/ops/config"
 	"dunlin/internal/ops/system"
+	"dunlin/internal/ops/tenancy"
 	"dunlin/internal/proto/sysapi"
 )
 

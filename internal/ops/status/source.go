@@ -127,6 +127,7 @@ func (s *Source) Varz(v *sysapi.Varz) {
 	v.MaxConnections, v.MaxSubs = o.MaxConn, o.MaxSubs
 	v.PingIntervalNanos, v.MaxPingsOut = int64(o.PingInterval), o.MaxPingsOut
 	v.AuthTimeoutSeconds = o.Auth.Timeout.Seconds()
+	v.MaxConnectLine = o.MaxConnectLine
 	v.MaxControlLine, v.MaxPayload, v.MaxPending = o.MaxControlLine, int(o.MaxPayload), o.MaxPending
 	v.TLSTimeoutSeconds = 2
 	if o.TLS != nil {
@@ -429,7 +430,7 @@ func (s *Source) ServerInfo() sysapi.ServerInfo {
 
 // ChecksRevocation reports whether the certificates of clients are checked at a listener.
 func ChecksRevocation(t *tlsconf.Options) bool {
-	return t != nil && t.AskRevoked && (t.Verify || t.VerifyAndMap)
+	return t != nil && t.AskRevoked && t.RequestsCertificate()
 }
 
 // ReportOCSP adds the revocation check and its cache to /varz.

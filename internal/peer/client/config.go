@@ -18,6 +18,7 @@ type Config struct {
 	Info wire.Info // without the fields that depend on the client
 
 	MaxControlLine int
+	MaxConnectLine int // 0 = MaxControlLine
 	MaxPayload     int32
 	MaxSubs        int // per connection; 0: no limit
 	MaxSubTokens   int // 0 = no limit

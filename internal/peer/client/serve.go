@@ -74,7 +74,7 @@ func (c *Client) begin() {
 	if c.parser == nil {
 		c.parser = parsers.Get().(*wire.Parser)
 	}
-	c.parser.MaxControlLine = cfg.MaxControlLine
+	c.parser.MaxControlLine, c.parser.MaxConnectLine = cfg.MaxControlLine, cfg.MaxConnectLine
 	if c.parser.Need == 0 { // a payload that has already begun is subject to the previous limit
 		c.parser.MaxPayload = int(cfg.MaxPayload)
 	}

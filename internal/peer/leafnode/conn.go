@@ -128,7 +128,7 @@ func (n *Nodes) newConn(nc net.Conn, web *conn.WebSocket, remote *Remote) *Conn 
 		}
 	}
 	c.HoldsBack(true)
-	c.parser = routewire.Parser{MaxControlLine: link.LineFirst, MaxPayload: 0, Own: true, Leaf: true} // no messages before CONNECT
+	c.parser = routewire.Parser{MaxControlLine: max(link.LineFirst, c.cfg.MaxConnectLine), MaxPayload: 0, Own: true, Leaf: true} // no messages before CONNECT
 	return c
 }
 

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"dunlin/internal/core/forward"
+	"dunlin/internal/core/mapping"
 	"dunlin/internal/core/perm"
 	"dunlin/internal/engine/authn"
 	"dunlin/internal/peer/conn"
@@ -153,7 +154,7 @@ func (c *Conn) connected(arg []byte) {
 		return
 	}
 	c.counted = true
-	r, err := ofUser(id.RawPermissions, m.DenyPub)
+	r, err := ofUser(id.RawPermissions, mapping.Accounts{Own: m.RemoteAccount, LeafRemote: c.account.Name}.ResolveAll(m.DenyPub))
 	if err != nil {
 		c.Violation("The leaf node denies what is not a subject: " + err.Error())
 		return

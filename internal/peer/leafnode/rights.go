@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"dunlin/internal/core/mapping"
 	"dunlin/internal/core/perm"
 	"dunlin/internal/proto/routewire"
 )
@@ -68,16 +69,18 @@ func ofUser(p *perm.Permissions, denied []string) (r rights, err error) {
 
 // ofHub returns the rights on a connection to a hub that has sent info.
 func ofHub(info *routewire.LeafInfo, remote *Remote) (r rights, err error) {
-	if r.in, err = newFilter(subjectsOf(info.Import), &perm.Subjects{Deny: remote.DenyImports}); err != nil {
+	accounts := mapping.Accounts{Own: remote.Account, LeafRemote: info.RemoteAccount}
+	imports, exports := accounts.ResolveAll(remote.DenyImports), accounts.ResolveAll(remote.DenyExports)
+	if r.in, err = newFilter(subjectsOf(info.Import), &perm.Subjects{Deny: imports}); err != nil {
 		return r, err
 	}
-	if r.here, err = newFilter(&perm.Subjects{Deny: remote.DenyImports}); err != nil {
+	if r.here, err = newFilter(&perm.Subjects{Deny: imports}); err != nil {
 		return r, err
 	}
 	if info.Answers != 0 {
 		r.answers = &perm.Responses{MaxMsgs: info.Answers, Expires: info.AnswersFor}
 	}
-	r.out, err = newFilter(subjectsOf(info.Export), &perm.Subjects{Deny: remote.DenyExports})
+	r.out, err = newFilter(subjectsOf(info.Export), &perm.Subjects{Deny: exports})
 	return r, err
 }
 

@@ -42,6 +42,8 @@ type Config struct {
 	// MaxLine limits the length of a line from a server after the handshake, in bytes. A longer one ends the
 	// connection, and the next connection as well, since the other server announces the same interest again.
 	MaxLine int
+	// MaxConnectLine lets a leaf node, whose CONNECT may contain a JWT, send more than LineFirst before it has logged in.
+	MaxConnectLine int
 
 	conn.Tracing
 }

@@ -2,6 +2,7 @@ package wire
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 
 	"dunlin/internal/proto/subject"
@@ -26,6 +27,7 @@ const (
 // Parser splits what a client sends into operations. The limits may be changed between calls.
 type Parser struct {
 	MaxControlLine int  // bytes of arguments in a line
+	MaxConnectLine int  // the same for CONNECT; 0 = MaxControlLine
 	MaxPayload     int  // bytes of header and payload; < 0: no limit
 	NoHeaders      bool // HPUB is an error
 
@@ -494,7 +496,8 @@ func (p *Parser) connect(buf []byte) (Op, int, error) {
 	if !all {
 		return p.notAll(more)
 	}
-	args, end, err := p.line(buf, 7, false)
+	limits := Parser{MaxControlLine: cmp.Or(p.MaxConnectLine, p.MaxControlLine)}
+	args, end, err := limits.line(buf, 7, false)
 	if end == 0 {
 		return OpNone, 0, err
 	}

@@ -127,6 +127,7 @@ func fromClaims(c *claims.Account) *Account {
 	for _, i := range c.Imports {
 		a.Imports = append(a.Imports, importFromClaims(i))
 	}
+	a.ResolveHashes()
 	return a
 }
 

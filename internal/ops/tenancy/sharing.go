@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/jwt/v2"
 
 	"dunlin/internal/core/account"
+	"dunlin/internal/core/mapping"
 	"dunlin/internal/proto/subject"
 )
 
@@ -128,6 +129,9 @@ func kindOf(service bool) string {
 }
 
 func (s *sharing) export(x *Export) {
+	if err := (mapping.Accounts{}).Check(x.Subject); err != nil {
+		s.fail(x, "%s %q cannot be exported: %v", kindOf(x.Service), x.Subject, err)
+	}
 	for _, name := range x.Accounts {
 		if s.accounts[name] == nil {
 			s.fail(x, "the export of %s %q names the account %q, which is not defined", kindOf(x.Service), x.Subject, name)
@@ -150,6 +154,10 @@ func (s *sharing) imports(a *Account, i *Import, seen map[string]bool) bool {
 	from := s.accounts[i.Account]
 	if from == nil {
 		s.fail(i, "account %q, from which %s %q is imported, is not defined", i.Account, what, i.Subject)
+		return false
+	}
+	if err := (mapping.Accounts{}).Check(i.Subject, i.To, i.Prefix); err != nil {
+		s.fail(i, "%s %q cannot be imported: %v", what, i.Subject, err)
 		return false
 	}
 	if from.ExportFor(a.Name, i) == nil {

@@ -41,3 +41,23 @@ type AccountStreams struct {
 	// Tiers replace all of these, by how many replicas a stream has: "R3". Only JWTs of accounts have them.
 	Tiers map[string]*AccountStreams `json:",omitempty"`
 }
+
+// ResolveHashes replaces {{account-hash()}} and its relatives in the subjects of mappings, exports and imports.
+// Functions that are not available there stay, and are refused by CheckSharing and mapping.Compile.
+func (a *Account) ResolveHashes() {
+	own := mapping.Accounts{Own: a.Name}
+	for i := range a.Mappings {
+		own.ResolveRule(&a.Mappings[i])
+	}
+	for _, x := range a.Exports {
+		if x != nil {
+			x.Subject = own.Resolve(x.Subject)
+		}
+	}
+	for _, i := range a.Imports {
+		if i != nil {
+			both := mapping.Accounts{Own: a.Name, Exporter: i.Account}
+			i.Subject, i.To, i.Prefix = both.Resolve(i.Subject), both.Resolve(i.To), both.Resolve(i.Prefix)
+		}
+	}
+}
