@@ -6,6 +6,7 @@ import (
 	"time"
 	"unsafe"
 
+	"dunlin/internal/core/account"
 	"dunlin/internal/core/consumer"
 	"dunlin/internal/core/sublist"
 	"dunlin/internal/engine/journal"
@@ -252,6 +253,6 @@ func (o *outlet) Status(to string, st consumer.Status) {
 	o.p.out.status([]byte(to), &st)
 }
 
-func (o *outlet) Listens(to string) bool { return o.p.Tenant.Listens(to) }
+func (o *outlet) Listens(to string) bool { return account.Listens(o.p.Tenant.Account, to) }
 
 func (o *outlet) NewID() string { return NewID() }
