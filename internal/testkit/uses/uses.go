@@ -53,33 +53,69 @@ type listed struct {
 	GoFiles                 []string
 }
 
-var load = sync.OnceValues(func() (Index, error) {
+// list runs "go list".
+func list(args ...string) (packages []*listed, err error) {
 	var stderr bytes.Buffer
-	cmd := exec.Command("go", "list", "-deps", "-export", "-json=ImportPath,Dir,Export,GoFiles", "dunlin/cmd/dunlin")
+	cmd := exec.Command("go", append([]string{"list", "-json=ImportPath,Dir,Export,GoFiles"}, args...)...)
 	cmd.Stderr = &stderr
 	out, err := cmd.Output()
 	if err != nil {
 		return nil, fmt.Errorf("go list: %w\n%s", err, &stderr)
 	}
+	for in := json.NewDecoder(bytes.NewReader(out)); in.More() && err == nil; {
+		packages = append(packages, new(listed))
+		err = in.Decode(packages[len(packages)-1])
+	}
+	return packages, err
+}
+
+// imports has the product's packages that have been checked so far. The others come from the build cache. Taking all from
+// there would compile the whole product after each change.
+type imports struct {
+	checked  map[string]*types.Package
+	compiled types.Importer
+}
+
+func (i imports) Import(path string) (*types.Package, error) {
+	if p := i.checked[path]; p != nil {
+		return p, nil
+	}
+	return i.compiled.Import(path)
+}
+
+var load = sync.OnceValues(func() (Index, error) {
+	all, err := list("-deps", "dunlin/cmd/dunlin") // each package follows its dependencies
+	if err != nil {
+		return nil, err
+	}
+	var own []*listed
+	args := []string{"-export"}
+	for _, p := range all {
+		if strings.HasPrefix(p.ImportPath, "dunlin/") {
+			own = append(own, p)
+		} else {
+			args = append(args, p.ImportPath)
+		}
+	}
+	others, err := list(args...)
+	if err != nil {
+		return nil, err
+	}
 	index, exports, files := Index{}, map[string]string{}, token.NewFileSet()
-	compiled := importer.ForCompiler(files, "gc", func(path string) (io.ReadCloser, error) { return os.Open(exports[path]) })
-	for list := json.NewDecoder(bytes.NewReader(out)); list.More(); { // each package follows its dependencies
-		var p listed
-		if err := list.Decode(&p); err != nil {
-			return nil, err
-		}
+	for _, p := range others {
 		exports[p.ImportPath] = p.Export
-		if !strings.HasPrefix(p.ImportPath, "dunlin/") {
-			continue
-		}
-		if err := index.addPackage(&p, files, compiled); err != nil {
+	}
+	open := func(path string) (io.ReadCloser, error) { return os.Open(exports[path]) }
+	known := imports{map[string]*types.Package{}, importer.ForCompiler(files, "gc", open)}
+	for _, p := range own {
+		if err := index.addPackage(p, files, known); err != nil {
 			return nil, err
 		}
 	}
 	return index, nil
 })
 
-func (x Index) addPackage(p *listed, files *token.FileSet, compiled types.Importer) error {
+func (x Index) addPackage(p *listed, files *token.FileSet, known imports) error {
 	var trees []*ast.File
 	for _, name := range p.GoFiles {
 		tree, err := parser.ParseFile(files, filepath.Join(p.Dir, name), nil, parser.SkipObjectResolution)
@@ -89,9 +125,11 @@ func (x Index) addPackage(p *listed, files *token.FileSet, compiled types.Import
 		trees = append(trees, tree)
 	}
 	info := &types.Info{Selections: map[*ast.SelectorExpr]*types.Selection{}, Defs: map[*ast.Ident]types.Object{}}
-	if _, err := (&types.Config{Importer: compiled}).Check(p.ImportPath, files, trees, info); err != nil {
+	checked, err := (&types.Config{Importer: known}).Check(p.ImportPath, files, trees, info)
+	if err != nil {
 		return err
 	}
+	known.checked[p.ImportPath] = checked
 	for i, tree := range trees {
 		for _, decl := range tree.Decls {
 			site := Site{File: p.ImportPath + "/" + p.GoFiles[i], In: Member{Package: p.ImportPath}}
