@@ -223,6 +223,9 @@ func (r clusterRequest) moveStream() {
 		if old.Move != nil {
 			return nil, jsapi.ErrStreamMoveInProgress
 		}
+		if q.Domain != "" && q.Domain != r.svc.Env.Domain {
+			return nil, jsapi.ErrClusterServerNotMember
+		}
 		var leave []consensus.Node
 		if q.Server != "" {
 			node, ok := r.peer(old, q.Server)

@@ -111,6 +111,7 @@ func TestMoves(t *testing.T) {
 		for call, want := range map[string]string{
 			`ACCOUNT.STREAM.MOVE.A.S {"server":"` + leader + `"}`: `10040`,
 			`ACCOUNT.STREAM.MOVE.A.S {"cluster":"NOPE"}`:          `10005`,
+			`ACCOUNT.STREAM.MOVE.A.S {"domain":"NOPE"}`:           `10044`,
 			`ACCOUNT.STREAM.MOVE.A.NOPE {}`:                       `10059`,
 			`ACCOUNT.STREAM.MOVE.NOPE.S {}`:                       `10035`,
 			`ACCOUNT.STREAM.CANCEL_MOVE.A.S `:                     `10129`,

@@ -2,6 +2,7 @@ package streamapi
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -67,7 +68,7 @@ func (r *request) setConsumer(h partition.Handle, q *jsapi.CreateConsumerRequest
 		refused = jsapi.CheckConsumerUpdate(c, old.Saved.Config, scope)
 	}
 	if refused == nil {
-		refused = r.checkConsumerDestinations(c, old)
+		refused = cmp.Or(checkConsumerKeys(c, old, h.Config()), r.checkConsumerDestinations(c, old))
 	}
 	switch {
 	case refused != nil:

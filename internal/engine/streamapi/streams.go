@@ -1,6 +1,7 @@
 package streamapi
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"math/rand/v2"
@@ -38,7 +39,7 @@ func (r *request) createStream() {
 	a, refused := dir.Lookup(s.Account.Name, config.Name), (*jsapi.Error)(nil)
 	switch {
 	case a == nil:
-		if refused = r.checkStreamDestinations(config, nil); refused != nil {
+		if refused = cmp.Or(jsapi.CheckStreamKeys(config, nil), r.checkStreamDestinations(config, nil)); refused != nil {
 			break
 		}
 		a = s.newStream(config)
@@ -128,7 +129,7 @@ func (r *request) updateStream() {
 		r.fail(err)
 		return
 	}
-	if err := r.checkStreamDestinations(config, old.Config); err != nil {
+	if err := cmp.Or(jsapi.CheckStreamKeys(config, old.Config), r.checkStreamDestinations(config, old.Config)); err != nil {
 		r.fail(err)
 		return
 	}

@@ -19,9 +19,9 @@ const (
 	// name as its subject.
 	heldSubject = "dunlin.held."
 	// metaHeld is the metadata of a held stream that contains its previous configuration, as JSON.
-	metaHeld = "dunlin.held"
+	metaHeld = jsapi.MetaHeld
 	// metaCopy marks an incomplete stream on the new side. Nothing else is ever deleted there.
-	metaCopy = "dunlin.copy"
+	metaCopy = jsapi.MetaCopy
 )
 
 // migrationPause is the time until which the consumers of a held stream are paused. It distinguishes them from those

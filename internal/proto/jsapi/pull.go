@@ -122,7 +122,7 @@ func ParseDirectGet(a *Address, body []byte) (r MsgGetRequest, status string) {
 		return r, StatusEmptyRequest
 	case last && (next || multi || r.Seq > 0 || r.StartTime != nil || r.Batch != 0), next && multi:
 		return r, StatusBadRequest
-	case r.Seq > 0 && r.StartTime != nil, r.UpToSeq > 0 && r.UpToTime != nil:
+	case r.Seq > 0 && r.StartTime != nil, r.UpToSeq > 0 && r.UpToTime != nil, len(r.NextOf) > 0 && (r.Batch == 0 || r.NextFor != ""):
 		return r, StatusBadRequest
 	}
 	return r, ""
