@@ -18,7 +18,7 @@ import (
 func TestVersion(t *testing.T) {
 	for _, args := range [][]string{{"-v"}, {"--version"}, {"version"}} {
 		stdout, stderr, code := once(t, args...)
-		if code != 0 || stderr != "" || !regexp.MustCompile(`^dunlin: v0\.1\.0 \(NATS 2\.15\.2(, commit [0-9a-f]{7}(-modified)?)?\)\n$`).MatchString(stdout) {
+		if code != 0 || stderr != "" || !regexp.MustCompile(`^dunlin: v0\.1\.0 \(NATS 2\.15\.3(, commit [0-9a-f]{7}(-modified)?)?\)\n$`).MatchString(stdout) {
 			t.Errorf("%v: %q, %q, exit code %d", args, stdout, stderr, code)
 		}
 	}
