@@ -8,45 +8,18 @@ import (
 	"dunlin/internal/core/account"
 	"dunlin/internal/core/mapping"
 	"dunlin/internal/engine/authn"
+	"dunlin/internal/ops/tenancy"
 	"dunlin/internal/proto/conflang"
 )
 
-// Account is one entry of the accounts block as far as this version uses it.
-type Account struct {
-	Name     string // not "" and not "$G"
-	Nkey     string // public account nkey, "A..."; remembered for a later version
-	Mappings []mapping.Rule
-	// Limits; 0 or negative = none, server.Nothing = not even one.
-	MaxConnections   int64 // at a time
-	MaxSubscriptions int64 // of each connection
-	MaxPayload       int64 // bytes of a message
-	MaxLeafNodes     int64 // connected to this server
-	// RateLimits are what may happen in a second. Without any, those of Options hold.
-	RateLimits account.RateLimits `json:",omitzero"`
-	// What other accounts may use of this one, and this one of others.
-	Exports []*Export
-	Imports []*Import
-	// TraceDest is the subject for traces of messages that distributed tracing follows; "" = none.
-	TraceDest     string
-	TraceSampling int // percent of them; 0 = all
-	// JetStream lets the account have streams, if the server has any. Where nobody declares
-	// an account, the default one may; else only those may that say so.
-	JetStream *AccountStreams
-}
-
-// AccountStreams is what an account may have. Of its limits, 0 and -1 are none.
-type AccountStreams struct {
-	MaxMemory          int64 // bytes of all streams; server.Nothing = none may be in memory
-	MaxStorage         int64 // the same on disk
-	MaxStreams         int
-	MaxConsumers       int   // of a stream
-	MaxAckPending      int   // of a consumer
-	MemoryStreamBytes  int64 // of one stream
-	StorageStreamBytes int64
-	MaxBytesRequired   bool // each stream must say how large it may become
-	// Tiers replace all of these, by how many replicas a stream has: "R3". Only JWTs of accounts have them.
-	Tiers map[string]*AccountStreams `json:",omitempty"`
-}
+// The settings of accounts are the same in a configuration and in a JWT.
+type (
+	Account        = tenancy.Account
+	AccountStreams = tenancy.AccountStreams
+	Export         = tenancy.Export
+	Import         = tenancy.Import
+	Latency        = tenancy.Latency
+)
 
 // Batches limits the atomic batches that clients have begun and not ended; 0 is the default.
 type Batches struct {
@@ -156,6 +129,7 @@ type Options struct {
 	MaxSubs                                    int           // subscriptions of one connection; 0 = no limit
 	MaxSubTokens                               int           // tokens in a subject that is subscribed to; 0 = no limit
 	MaxControlLine                             int32         // protocol line of a client; default 4 KB
+	MaxConnectLine                             int32         // arguments of CONNECT; see ConnectLineMax for the default
 	MaxPayload                                 int32         // message with its headers; default 1 MB
 	MaxPending                                 int64         // what may wait for one client; default 64 MB
 	MaxClosedClients                           int           // that monitoring remembers; default 10,000
@@ -190,6 +164,9 @@ type Options struct {
 
 	// Operator has accounts and users come as JWTs.
 	Operator Operator
+	// AllowedAlgorithms are the accepted signatures of JWTs; none = all. With "ed25519-nkey" but not "ed25519", JWTs of
+	// version 1 are refused.
+	AllowedAlgorithms []string
 
 	// Tenants
 	Accounts        []*Account
@@ -204,17 +181,14 @@ type Options struct {
 	DefaultDomains map[string]string
 	FeatureFlags   map[string]bool
 
-	// Later lists the keys that were read and understood but belong to areas
-	// this version does not serve yet (gateway, jetstream, ...), in the order
-	// of the file, each once. The server warns of each at start.
-	Later []string
-	// LaterKeys are the same, each with its place and its area; String gives
-	// the text of the warning.
+	// Later lists the keys of the file that have no effect, each once, and LaterKeys has their positions and the
+	// reasons. Cautions includes them.
+	Later     []string
 	LaterKeys []LaterKey
 	// Warnings are what a server logs and starts in spite of; the flag -t
 	// refuses them.
 	Warnings []Problem
-	// Notes are worth a line in the log and nothing more.
+	// Notes are about what works, but perhaps not as intended. Cautions includes them.
 	Notes []Problem
 	// JetStream keeps messages in streams, in the folder StoreDir. Without one, that is
 	// $STATE_DIRECTORY, which systemd sets, or a folder of the user that the log names.
@@ -230,7 +204,4 @@ type Options struct {
 	places map[string]conflang.Pos
 	// defined are the accounts and users of the file, as Validate names them: user "joe".
 	defined []definition
-	// settled are digests of what only a restart may change of later areas, by
-	// the path of the area's key and that of the key inside.
-	settled map[string]map[string]string
 }
