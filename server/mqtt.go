@@ -9,6 +9,7 @@ import (
 
 	"dunlin/internal/base/version"
 	"dunlin/internal/core/mesh"
+	"dunlin/internal/engine/mqttstore"
 	"dunlin/internal/ops/status"
 	"dunlin/internal/peer/client"
 	"dunlin/internal/peer/conn"
@@ -90,13 +91,14 @@ func (p *mqttPort) open(opts *Options) error { return p.bind(opts.MQTT.Host, opt
 func (p *mqttPort) listen(opts *Options) error {
 	o := &opts.MQTT
 	service := mqtt.NewService(p.group, p.log, routewire.Hash(p.id), mqtt.Options{
-		Replicas: o.Replicas, SessionExpiry: o.SessionExpiry, Version: "dunlin version " + version.Dunlin, Start: p.start, Last: p.streams.lastSequence,
+		Replicas: o.Replicas, SessionExpiry: o.SessionExpiry, Version: "dunlin version " + version.Dunlin, Start: p.start,
+		Store:        mqttstore.Options{Last: p.streams.lastSequence},
 		OlderServers: p.streams.hasPeerWithoutOwners,
 	})
 	p.service.Store(service)
 	if e := p.streams.engine.Load(); e != nil {
 		for _, a := range p.tenants.all() {
-			if e.Has(a.Name, mqtt.SessionsStream) {
+			if e.Has(a.Name, mqttstore.SessionsStream) {
 				service.AddAccount(a) // stored sessions need attention even before their clients connect
 			}
 		}

@@ -5,7 +5,6 @@ import (
 	"context"
 	"log/slog"
 	"maps"
-	"math/rand/v2"
 	"slices"
 	"strconv"
 	"sync"
@@ -17,6 +16,7 @@ import (
 	"dunlin/internal/core/account"
 	"dunlin/internal/core/sublist"
 	"dunlin/internal/engine/local"
+	"dunlin/internal/engine/mqttstore"
 	"dunlin/internal/proto/sysapi"
 	"dunlin/internal/proto/wire"
 )
@@ -38,8 +38,7 @@ type Options struct {
 	Version       string        // of the server
 	Start         time.Time     // when the server started
 	SessionExpiry time.Duration // how long an offline MQTT 3.1.1 session is kept; 0 means for ever
-	// Last returns a stream's newest sequence, or 0 if it never had a message. ok is false if only another server knows.
-	Last func(account, stream string) (seq uint64, ok bool)
+	Store         mqttstore.Options
 	// OlderServers reports whether a connected server finds sessions only by the name in CONNECT. It may be nil.
 	OlderServers func() bool
 }
@@ -74,7 +73,7 @@ func (sv *Service) Close() {
 	sv.mu.Lock()
 	accounts := slices.Collect(maps.Values(sv.accounts))
 	sv.mu.Unlock()
-	ctx, cancel := context.WithTimeout(context.Background(), requestTimeout) // the server's context is done already
+	ctx, cancel := context.WithTimeout(context.Background(), mqttstore.DefaultTimeout) // the server's context is done already
 	defer cancel()
 	for _, a := range accounts {
 		list := slices.Collect(a.conns.All)
@@ -92,42 +91,38 @@ func (sv *Service) Close() {
 type accountState struct {
 	service *Service
 	account *account.Account
-	client  *local.Client
-	reader  *local.Client // for reads, so that they do not wait until the publishes of client are stored
+	store   *mqttstore.Store
+	client  *local.Client // the store's Writer
 	prefix  string        // of reply subjects
 
 	prepareMu   task.LongMutex
 	prepared    atomic.Bool // the streams exist
 	sharedStore atomic.Bool // other servers store sessions too
 
-	lastMessage, lastRetained lastSeqQuery
-	retainedStores            storeBarrier
-	groupAcks                 groupAcks
-	cleaner                   cleaner
+	retainedStores mqttstore.Barrier
+	cleaner        cleaner
 
-	mu            sync.Mutex // guards the rest; conns may be read without it
-	conns         rcu.Index[conn, *conn]
-	online        map[string]*conn           // by session key
-	offline       map[string]*offlineSession // by session key
-	unstored      map[string]*finalRecord    // by session key
-	wills         delayedWills
-	requests      map[uint64]*pendingRequest
-	lastRequestID uint64
-	closedCounts  Counts // the totals of closed connections
+	mu           sync.Mutex // guards the rest; conns may be read without it
+	conns        rcu.Index[conn, *conn]
+	online       map[string]*conn           // by session key
+	offline      map[string]*offlineSession // by session key
+	unstored     map[string]*finalRecord    // by session key
+	wills        delayedWills
+	closedCounts Counts // the totals of closed connections
 }
 
 func newAccountState(sv *Service, acc *account.Account) *accountState {
 	a := &accountState{
 		service: sv, account: acc, prefix: responsePrefix + sv.server + ".",
-		client: local.New(acc, sv.group, "", rand.Uint64()), reader: local.New(acc, sv.group, "", rand.Uint64()),
 		online: map[string]*conn{}, offline: map[string]*offlineSession{}, unstored: map[string]*finalRecord{},
-		wills: delayedWills{}, requests: map[uint64]*pendingRequest{},
+		wills: delayedWills{},
 	}
-	a.groupAcks = groupAcks{acct: a, open: map[uint64]groupAck{}}
+	a.store = mqttstore.New(acc, sv.group, func(n uint64) []byte { return a.appendReply(nil, 0, kindRequest, n) }, &sv.options.Store)
+	a.client = a.store.Writer
 	a.cleaner = cleaner{acct: a, floors: map[string]timedFloor{}, elections: elections{signal: make(chan struct{}, 1)}}
 	a.subscribe(a, a.prefix+">")
 	a.client.NoEcho = true
-	a.client.Subscribe(sessionPrefix+"*", "", a.handleRemoteRecord)
+	a.client.Subscribe(mqttstore.SessionPrefix+"*", "", a.handleRemoteRecord)
 	if a.clustered() {
 		a.cleaner.watchCluster()
 	}
@@ -162,17 +157,16 @@ func (a *accountState) unsubscribe(s *sublist.Sub) {
 
 // Kinds of responses. The kind and a number are tokens of the reply subject.
 const (
-	kindRequest        = 'q' // the response to a request of the accountState itself
+	kindRequest        = 'q' // the response to a request of the store
 	kindQoS1Stored     = 'a' // a QoS 1 message is in the log
 	kindQoS2Held       = 'p' // an unreleased QoS 2 message is in the stream of sessions
 	kindQoS2Stored     = 'c' // a released QoS 2 message is in the log
-	kindRetainedStored = 'k' // a retained message is stored; the number is storeBarrier's << 16 | the packet ID
+	kindRetainedStored = 'k' // a retained message is stored; the number is the barrier's << 16 | the packet ID
 	kindLog            = 'f' // a message of the log, or the end of a batch
 	kindScan           = 'r' // a retained message for a scan, or the end of a batch
 	kindReplay         = 'w' // a retained message for a replay, or the end of a batch
 	kindRefetch        = 'o' // a group's message that the session must finish
 	kindSessionSaved   = 's' // the session's record is stored
-	kindGroupAck       = 'd' // a group's consumer confirms an acknowledgement
 )
 
 // appendReply appends the reply subject for a request of connection cid.
@@ -189,16 +183,12 @@ func (a *accountState) Deliver(run []wire.Msg, _ *sublist.Sub, b *sublist.Batch)
 		if len(rest) < 3 {
 			continue
 		}
-		kind, n := rest[0], leadingNumber(rest[2:])
+		kind, n := rest[0], mqttstore.LeadingNumber(rest[2:])
 		switch kind {
 		case kindRequest:
-			a.completeRequest(n, m)
-		case kindGroupAck:
-			if !isStatus(m.Body[:m.Header]) {
-				a.groupAcks.confirmAck(n)
-			}
+			a.store.HandleResponse(n, m)
 		case kindRetainedStored:
-			a.retainedStores.markStored(n >> 16)
+			a.retainedStores.MarkStored(n >> 16)
 			fallthrough
 		default:
 			c := a.conns.Find(uint32(sublist.Hash(cid)), cid)

@@ -10,6 +10,7 @@ import (
 
 	"dunlin/internal/core/mqttsession"
 	"dunlin/internal/engine/local"
+	"dunlin/internal/engine/mqttstore"
 	"dunlin/internal/proto/sysapi"
 )
 
@@ -19,8 +20,8 @@ const serviceGroup = "mqtt"
 // serveAdmin answers requests to list and remove sessions. It has its own client, because it waits for streams.
 func (a *accountState) serveAdmin() {
 	c := local.New(a.account, a.service.group, "", rand.Uint64())
-	c.Subscribe(sysapi.MQTTSessionsSubject, serviceGroup, func(m *local.Msg) { m.Respond(nil, encodeJSON(a.handleList(m.Payload))) })
-	c.Subscribe(sysapi.MQTTRemoveSubject, serviceGroup, func(m *local.Msg) { m.Respond(nil, encodeJSON(a.handleRemove(m.Payload))) })
+	c.Subscribe(sysapi.MQTTSessionsSubject, serviceGroup, func(m *local.Msg) { m.Respond(nil, mqttstore.EncodeJSON(a.handleList(m.Payload))) })
+	c.Subscribe(sysapi.MQTTRemoveSubject, serviceGroup, func(m *local.Msg) { m.Respond(nil, mqttstore.EncodeJSON(a.handleRemove(m.Payload))) })
 }
 
 const (
@@ -38,15 +39,15 @@ func (a *accountState) handleList(request []byte) *sysapi.MQTTSessions {
 			return out
 		}
 	}
-	next := batchRequest{Seq: max(q.Next, 1), Subjects: []string{sessionPrefix + ">"}, Batch: listBatch, MaxBytes: listBytesMax}
-	list, err := a.readBatch(a.service.group.Context(), SessionsStream, &next)
+	next := mqttstore.BatchRequest{Seq: max(q.Next, 1), Subjects: []string{mqttstore.SessionPrefix + ">"}, Batch: listBatch, MaxBytes: listBytesMax}
+	list, err := a.store.ReadBatch(a.service.group.Context(), mqttstore.SessionsStream, &next)
 	if err != nil {
 		out.Error = err.Error()
 		return out
 	}
 	for _, resp := range list {
-		out.Next = seqOf(resp.header) + 1
-		if r, err := mqttsession.ParseRecord(resp.body); err == nil && r != nil {
+		out.Next = mqttstore.SeqOf(resp.Header) + 1
+		if r, err := mqttsession.ParseRecord(resp.Body); err == nil && r != nil {
 			out.Sessions = append(out.Sessions, a.describeSession(r))
 		}
 	}
@@ -100,8 +101,8 @@ func (a *accountState) removeSession(ctx context.Context, key string) error {
 	a.mu.Lock()
 	c := a.online[key]
 	a.mu.Unlock()
-	resp, err := a.request(ctx, lastInSessions+sessionPrefix+key, nil)
-	if err == nil && (isStatus(resp.header) || len(resp.body) == 0) {
+	resp, err := a.store.ReadSession(ctx, mqttstore.SessionPrefix+key)
+	if err == nil && (mqttstore.IsStatus(resp.Header) || len(resp.Body) == 0) {
 		err = errNoSession
 	}
 	if err != nil {
@@ -117,7 +118,7 @@ func (a *accountState) removeSession(ctx context.Context, key string) error {
 	} else if _, err := a.evictRemote(ctx, key, nil); err != nil {
 		return err
 	}
-	err = a.storeFinal(key, &finalRecord{header: ttlHeader(1)})
+	err = a.storeFinal(key, &finalRecord{header: mqttstore.TTLHeader(1)})
 	a.removeOffline(key)
 	if err != nil {
 		return fmt.Errorf("the server keeps trying: %w", err)

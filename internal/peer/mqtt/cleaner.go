@@ -14,6 +14,7 @@ import (
 	"dunlin/internal/core/mqttsession"
 	"dunlin/internal/core/sublist"
 	"dunlin/internal/engine/local"
+	"dunlin/internal/engine/mqttstore"
 	"dunlin/internal/proto/jsapi"
 	"dunlin/internal/proto/wire"
 )
@@ -58,7 +59,7 @@ type timedFloor struct {
 // watchCluster subscribes to the log's elections and to the floors of other servers.
 func (cl *cleaner) watchCluster() {
 	a := cl.acct
-	a.subscribe(&cl.elections, jsapi.SubjectStreamLeader+messagesStream)
+	a.subscribe(&cl.elections, jsapi.SubjectStreamLeader+mqttstore.MessagesStream)
 	a.client.Subscribe(floorPrefix+"*", "", func(m *local.Msg) {
 		if n, err := strconv.ParseUint(string(m.Payload), 10, 64); err == nil {
 			a.mu.Lock()
@@ -86,7 +87,7 @@ func (cl *cleaner) run(ctx context.Context) {
 		case <-tick.C:
 		}
 		tick.Reset(tickInterval)
-		a.retainedStores.tick()
+		a.retainedStores.Tick()
 		a.expireSessions()
 		if now := a.possibleGaps(); now != gaps {
 			gaps = now
@@ -99,7 +100,7 @@ func (cl *cleaner) run(ctx context.Context) {
 			State   jsapi.StreamState
 			Cluster struct{ Leader string }
 		}
-		if a.callAPI(ctx, "STREAM.INFO."+messagesStream, nil, &info) != nil {
+		if a.store.CallAPI(ctx, "STREAM.INFO."+mqttstore.MessagesStream, nil, &info) != nil {
 			continue // the server is shutting down, or the stream has no leader
 		}
 		newLeader := leader != info.Cluster.Leader // the old one may have failed before it republished what it stored
@@ -117,7 +118,7 @@ func (cl *cleaner) run(ctx context.Context) {
 		}
 		needed = delay.advance(time.Now(), cl.groupFloor(ctx, needed), cl.mayRepeatQoS2(ctx))
 		if needed > purged+1 && info.State.Msgs > 0 {
-			if _, err := a.request(ctx, apiPrefix+"STREAM.PURGE."+messagesStream, fmt.Appendf(nil, `{"seq":%d}`, needed)); err == nil {
+			if _, err := a.store.Request(ctx, a.store.API+"STREAM.PURGE."+mqttstore.MessagesStream, fmt.Appendf(nil, `{"seq":%d}`, needed)); err == nil {
 				purged = needed - 1
 			}
 		}
@@ -191,7 +192,7 @@ func (cl *cleaner) groupFloor(ctx context.Context, first uint64) uint64 {
 			Total     int
 			Consumers []jsapi.ConsumerInfo
 		}
-		if cl.acct.callAPI(ctx, "CONSUMER.LIST."+messagesStream, fmt.Appendf(nil, `{"offset":%d}`, offset), &page) != nil {
+		if cl.acct.store.CallAPI(ctx, "CONSUMER.LIST."+mqttstore.MessagesStream, fmt.Appendf(nil, `{"offset":%d}`, offset), &page) != nil {
 			return 0
 		}
 		for i := range page.Consumers {
@@ -211,7 +212,7 @@ func (cl *cleaner) mayRepeatQoS2(ctx context.Context) bool {
 	if cl.acct.account.Leaves != nil {
 		return true // clients behind a leaf node leave no trace in this stream of sessions
 	}
-	list, err := cl.acct.readBatch(ctx, SessionsStream, &batchRequest{Seq: 1, Subjects: []string{qos2Prefix + ">"}, Batch: 1})
+	list, err := cl.acct.store.ReadBatch(ctx, mqttstore.SessionsStream, &mqttstore.BatchRequest{Seq: 1, Subjects: []string{mqttstore.QoS2Prefix + ">"}, Batch: 1})
 	return err != nil || len(list) > 0
 }
 

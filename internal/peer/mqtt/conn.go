@@ -313,7 +313,7 @@ func (c *conn) firstNeeded() uint64 {
 
 // requestRead sends a direct get to a stream. The responses go to handleResponse.
 func (c *conn) requestRead(stream string, kind byte, n uint64, body []byte) {
-	c.acct.reader.Request(directGetPrefix+stream, string(c.acct.appendReply(nil, c.client.ID(), kind, n)), nil, body)
+	c.acct.store.StartRead(stream, c.acct.appendReply(nil, c.client.ID(), kind, n), body)
 }
 
 // flushAfter has the queue flushed when another connection's batch ends. The caller holds the lock.

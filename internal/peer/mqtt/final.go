@@ -7,6 +7,7 @@ import (
 
 	"dunlin/internal/base/task"
 	"dunlin/internal/core/mqttsession"
+	"dunlin/internal/engine/mqttstore"
 )
 
 // finalRecord is the record that a connection leaves behind. The account keeps it until it is stored, since the stream
@@ -41,10 +42,10 @@ func (a *accountState) flushFinal(ctx context.Context, key string) error {
 	if a.unstoredRecord(key) != r { // it was stored or replaced meanwhile
 		return nil
 	}
-	if err := a.storeMessage(ctx, sessionPrefix+key, r.header, r.body); err != nil {
+	if err := a.store.StoreMessage(ctx, mqttstore.SessionPrefix+key, r.header, r.body); err != nil {
 		return err
 	}
-	a.groupAcks.sendAcks(r.acks...)
+	a.confirmAcks(r.acks...)
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.unstored[key] == r {
@@ -75,7 +76,7 @@ func (a *accountState) replaceFinal(key string, r *finalRecord) (old *finalRecor
 
 // retryUnconfirmed repeats the acknowledgements and final records that have not been confirmed.
 func (a *accountState) retryUnconfirmed(ctx context.Context) {
-	a.groupAcks.repeatAcks()
+	a.store.RepeatUnconfirmed()
 	var keys, acks []string
 	a.mu.Lock()
 	for key, r := range a.unstored {
@@ -95,7 +96,7 @@ func (a *accountState) retryUnconfirmed(ctx context.Context) {
 // findRecord returns the newest record of a session, or nil if it has none.
 func (a *accountState) findRecord(ctx context.Context, key string) (*mqttsession.Record, error) {
 	err := a.flushFinal(ctx, key)
-	if err != nil && !errors.Is(err, errRefused) {
+	if err != nil && !errors.Is(err, mqttstore.ErrRefused) {
 		return nil, err
 	}
 	if r := a.unstoredRecord(key); err != nil && r != nil { // the disk may be full; the stream has nothing newer
@@ -104,9 +105,9 @@ func (a *accountState) findRecord(ctx context.Context, key string) (*mqttsession
 	if !a.isOffline(key) && !a.clustered() && !a.sharedStore.Load() { // a server that is alone knows all stored sessions
 		return nil, nil
 	}
-	resp, err := a.request(ctx, lastInSessions+sessionPrefix+key, nil)
-	if err != nil || isStatus(resp.header) {
+	resp, err := a.store.ReadSession(ctx, mqttstore.SessionPrefix+key)
+	if err != nil || mqttstore.IsStatus(resp.Header) {
 		return nil, err
 	}
-	return mqttsession.ParseRecord(resp.body)
+	return mqttsession.ParseRecord(resp.Body)
 }

@@ -13,6 +13,7 @@ import (
 	"dunlin/internal/core/account"
 	"dunlin/internal/core/mqttsession"
 	"dunlin/internal/engine/local"
+	"dunlin/internal/engine/mqttstore"
 )
 
 // TestGroupAcksAreRepeated: while the consumer of a group has no leader, it learns nothing, and would give the message to another member later.
@@ -27,14 +28,14 @@ func TestGroupAcksAreRepeated(t *testing.T) {
 			}
 		})
 		a := NewService(group, slog.New(slog.DiscardHandler), "S", Options{}).AddAccount(acc)
-		a.groupAcks.sendAcks("$JS.ACK.1")
+		a.confirmAcks("$JS.ACK.1")
 		for want := 1; want <= 2; want++ {
 			synctest.Wait()
 			if got != want {
 				t.Fatalf("the consumer got %d acknowledgements, expected %d", got, want)
 			}
 			time.Sleep(2 * retryInterval)
-			a.groupAcks.repeatAcks()
+			a.store.RepeatUnconfirmed()
 		}
 		synctest.Wait()
 		if got != 2 {
@@ -62,7 +63,7 @@ func TestUnstoredFinalRecords(t *testing.T) {
 					m.Respond(nil, nil)
 				})
 				streams.Subscribe("$JS.API.DIRECT.GET.>", "", func(m *local.Msg) { m.Respond(nil, []byte(last)) })
-				streams.Subscribe(sessionPrefix+"key", "", func(m *local.Msg) {
+				streams.Subscribe(mqttstore.SessionPrefix+"key", "", func(m *local.Msg) {
 					if full {
 						m.Respond(nil, []byte(`{"error":{}}`))
 						return
@@ -73,7 +74,7 @@ func TestUnstoredFinalRecords(t *testing.T) {
 				a := NewService(group, slog.New(slog.DiscardHandler), "S", Options{}).AddAccount(acc)
 				a.prepared.Store(true)
 				body := `{"format":1,"client":"c"}`
-				if err := a.storeFinal("key", &finalRecord{body: []byte(body), acks: []string{"$JS.ACK.1"}}); !errors.Is(err, errRefused) {
+				if err := a.storeFinal("key", &finalRecord{body: []byte(body), acks: []string{"$JS.ACK.1"}}); !errors.Is(err, mqttstore.ErrRefused) {
 					t.Fatalf("storing to a full disk: %v", err)
 				}
 				if r, err := a.findRecord(t.Context(), "key"); err != nil || r == nil || r.Client != "c" {
@@ -85,7 +86,7 @@ func TestUnstoredFinalRecords(t *testing.T) {
 				if !slices.Equal(acks, []string{ackInProgress}) {
 					t.Errorf("the consumer got %q before the session was stored", acks)
 				}
-				if err := end(a); err != nil && !errors.Is(err, errRefused) {
+				if err := end(a); err != nil && !errors.Is(err, mqttstore.ErrRefused) {
 					t.Error(err)
 				}
 				full = false

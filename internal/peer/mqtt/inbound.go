@@ -8,6 +8,7 @@ import (
 
 	"dunlin/internal/base/task"
 	"dunlin/internal/core/mqttsession"
+	"dunlin/internal/engine/mqttstore"
 	"dunlin/internal/proto/jsapi"
 	"dunlin/internal/proto/mqttwire"
 	"dunlin/internal/proto/wire"
@@ -49,7 +50,7 @@ func (a *acker) resolveStore(t mqttwire.Type, id uint16, code byte) (over bool) 
 // handleStored handles a stream's response to a message that the client published with a packet ID.
 func (a *acker) handleStored(kind byte, id uint16, ack []byte) (over bool) {
 	c, t, code := a.conn, mqttwire.Puback, byte(mqttwire.CodeSuccess)
-	if storeFailed(ack) {
+	if mqttstore.StoreFailed(ack) {
 		code = mqttwire.CodeQuotaExceeded
 	}
 	switch {
@@ -63,7 +64,7 @@ func (a *acker) handleStored(kind byte, id uint16, ack []byte) (over bool) {
 			c.qos2.Remove(id) // the client may reuse the packet ID
 		} else if h := c.qos2.Get(id); h != nil {
 			_, seq, _ := bytes.Cut(ack, []byte(`"seq":`))
-			h.Seq = leadingNumber(seq)
+			h.Seq = mqttstore.LeadingNumber(seq)
 		}
 	}
 	if code != mqttwire.CodeSuccess && c.version != mqttwire.V5 { // MQTT 3.1.1 has no negative acknowledgement
@@ -126,7 +127,7 @@ func (r *qos2Receiver) handlePublish(m *mqttwire.Message) error {
 		props = mqttwire.AppendProperty(props, &mqttwire.Property{ID: mqttwire.UserProperty, Data: []byte(retainField)})
 	}
 	key := strconv.AppendUint([]byte(c.session.key+"."), uint64(m.ID), 10)
-	c.publisher.forwardToStream(qos2Prefix, key, kindQoS2Held, uint64(m.ID), mqttwire.AppendHeader(nil, 2, props), m.Payload)
+	c.publisher.forwardToStream(mqttstore.QoS2Prefix, key, kindQoS2Held, uint64(m.ID), mqttwire.AppendHeader(nil, 2, props), m.Payload)
 	return nil
 }
 
@@ -190,7 +191,7 @@ func (r *qos2Receiver) handlePubrel(id uint16) (err error) {
 func (r *qos2Receiver) completeExchange(ack mqttsession.Ack) {
 	if h := r.Remove(ack.ID); ack.Code == mqttwire.CodeSuccess && h.Stored() && h.Digest == "" {
 		header := fmt.Appendf(nil, "NATS/1.0\r\n%s:%d\r\n%s:%ds\r\n%s:%s\r\n\r\n",
-			jsapi.HdrExpectedSubjSeq, h.Seq, jsapi.HdrTTL, duplicateWindow/time.Second, doneField, mqttsession.Digest(&h.Message))
+			jsapi.HdrExpectedSubjSeq, h.Seq, jsapi.HdrTTL, mqttstore.DuplicateWindow/time.Second, doneField, mqttsession.Digest(&h.Message))
 		r.conn.acct.client.Publish(r.subjectOf(ack.ID), "", header, nil)
 	}
 }
@@ -202,26 +203,26 @@ func (r *qos2Receiver) cacheMessage(h *mqttsession.Held) {
 }
 
 func (r *qos2Receiver) subjectOf(id uint16) string {
-	return qos2Prefix + r.conn.session.key + "." + strconv.Itoa(int(id))
+	return mqttstore.QoS2Prefix + r.conn.session.key + "." + strconv.Itoa(int(id))
 }
 
 // loadMessage reads the message with a packet ID from the stream of sessions. It returns nil if there is none.
 func (r *qos2Receiver) loadMessage(id uint16) (*mqttsession.Held, error) {
-	resp, err := r.conn.acct.request(r.conn.client.Context(), lastInSessions+r.subjectOf(id), nil)
+	resp, err := r.conn.acct.store.ReadSession(r.conn.client.Context(), r.subjectOf(id))
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", errUnavailable, err)
 	}
-	if isStatus(resp.header) || len(resp.header) == 0 {
+	if mqttstore.IsStatus(resp.Header) || len(resp.Header) == 0 {
 		return nil, nil
 	}
-	h := &mqttsession.Held{Seq: seqOf(resp.header), Digest: string(wire.Field(resp.header, doneField))}
+	h := &mqttsession.Held{Seq: mqttstore.SeqOf(resp.Header), Digest: string(wire.Field(resp.Header, doneField))}
 	m := &h.Message
 	m.ID, m.QoS = id, 2
 	if h.Digest != "" {
 		return h, nil
 	}
-	m.Payload = resp.body
-	props, _ := mqttwire.AppendProperties(nil, resp.header, 0)
+	m.Payload = resp.Body
+	props, _ := mqttwire.AppendProperties(nil, resp.Header, 0)
 	list := mqttwire.Properties(props)
 	for p := (mqttwire.Property{}); list.Next(&p); {
 		switch {

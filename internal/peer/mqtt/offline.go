@@ -8,6 +8,7 @@ import (
 	"dunlin/internal/core/mqttsession"
 	"dunlin/internal/core/sublist"
 	"dunlin/internal/engine/local"
+	"dunlin/internal/engine/mqttstore"
 	"dunlin/internal/proto/mqttwire"
 	"dunlin/internal/proto/wire"
 )
@@ -30,7 +31,7 @@ type offlineSession struct {
 // Deliver implements sublist.Sink. It only records that a message is waiting.
 func (o *offlineSession) Deliver(run []wire.Msg, _ *sublist.Sub, _ *sublist.Batch) (taken int) {
 	if o.from.Load() == 0 {
-		o.from.CompareAndSwap(0, max(seqOf(run[0].Body[:run[0].Header]), 1))
+		o.from.CompareAndSwap(0, max(mqttstore.SeqOf(run[0].Body[:run[0].Header]), 1))
 	}
 	return len(run)
 }
@@ -69,7 +70,7 @@ func (a *accountState) addOffline(key string, r *mqttsession.Record, from, unsea
 		if s.shared {
 			sink = groupInterest{}
 		}
-		for _, subj := range s.appendSubjects(nil, republishPrefix) {
+		for _, subj := range s.appendSubjects(nil, mqttstore.RepublishPrefix) {
 			o.subs = append(o.subs, sublist.NewSub(sink, []byte(subj), nil, nil))
 		}
 	}
@@ -109,7 +110,7 @@ func (a *accountState) handleRemoteRecord(m *local.Msg) {
 	if err != nil {
 		return // loadSessions reports damaged records
 	}
-	key := m.Subject[len(sessionPrefix):]
+	key := m.Subject[len(mqttstore.SessionPrefix):]
 	a.mu.Lock()
 	delete(a.unstored, key) // the other server's record is newer
 	a.mu.Unlock()
@@ -126,7 +127,7 @@ func (a *accountState) handleRemoteRecord(m *local.Msg) {
 
 // loadSessions registers all stored sessions as offline, unless their client is connected to another server.
 func (a *accountState) loadSessions(ctx context.Context) error {
-	last, err := a.lastSeq(ctx, messagesStream)
+	last, err := a.store.LastSeq(ctx, mqttstore.MessagesStream)
 	if err != nil {
 		return err
 	}
@@ -163,16 +164,16 @@ func (a *accountState) isOffline(key string) bool {
 // readRecords calls visit with what ParseRecord returns for each stored session, and then announces any new interest.
 func (a *accountState) readRecords(ctx context.Context, visit func(key string, r *mqttsession.Record, err error)) error {
 	defer a.account.Tell(false)
-	q := batchRequest{Seq: 1, Subjects: []string{sessionPrefix + ">"}, Batch: loadBatch, MaxBytes: readBytesMax}
+	q := mqttstore.BatchRequest{Seq: 1, Subjects: []string{mqttstore.SessionPrefix + ">"}, Batch: loadBatch, MaxBytes: mqttstore.ReadBytesMax}
 	for {
-		list, err := a.readBatch(ctx, SessionsStream, &q)
+		list, err := a.store.ReadBatch(ctx, mqttstore.SessionsStream, &q)
 		if err != nil || len(list) == 0 {
 			return err
 		}
 		for _, resp := range list {
-			r, err := mqttsession.ParseRecord(resp.body)
-			visit(string(storedSubject(resp.header, sessionPrefix)), r, err)
-			q.Seq = seqOf(resp.header) + 1
+			r, err := mqttsession.ParseRecord(resp.Body)
+			visit(string(mqttstore.StoredSubject(resp.Header, mqttstore.SessionPrefix)), r, err)
+			q.Seq = mqttstore.SeqOf(resp.Header) + 1
 		}
 	}
 }
@@ -202,19 +203,19 @@ func (a *accountState) searchLog(ctx context.Context, last uint64) {
 	}
 	a.mu.Unlock()
 	for _, o := range list {
-		q := batchRequest{Seq: o.unsearched.Load(), Batch: 1}
+		q := mqttstore.BatchRequest{Seq: o.unsearched.Load(), Batch: 1}
 		for _, s := range o.subs {
 			if s.Sink == o {
-				q.Subjects = append(q.Subjects, logPrefix+s.Subject()[len(republishPrefix):])
+				q.Subjects = append(q.Subjects, mqttstore.LogPrefix+s.Subject()[len(mqttstore.RepublishPrefix):])
 			}
 		}
 		if len(q.Subjects) > 0 {
-			found, err := a.readBatch(ctx, messagesStream, &q)
+			found, err := a.store.ReadBatch(ctx, mqttstore.MessagesStream, &q)
 			if err != nil {
 				return // the next tick tries again
 			}
 			if o.searched = max(o.searched, last); len(found) > 0 {
-				o.searched = seqOf(found[0].header) - 1
+				o.searched = mqttstore.SeqOf(found[0].Header) - 1
 				o.lowerFrom(o.searched + 1)
 			}
 		}
@@ -230,7 +231,7 @@ func (a *accountState) expireSessions() {
 		if !o.expires.IsZero() && time.Now().After(o.expires) {
 			expired = append(expired, key)
 			if r := a.unstored[key]; r != nil && a.online[key] == nil { // the stream has an older record without a TTL
-				a.unstored[key] = &finalRecord{header: ttlHeader(1), acks: r.acks}
+				a.unstored[key] = &finalRecord{header: mqttstore.TTLHeader(1), acks: r.acks}
 			}
 		}
 	}

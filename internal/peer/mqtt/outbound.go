@@ -5,12 +5,15 @@ import (
 
 	"dunlin/internal/core/mqttsession"
 	"dunlin/internal/core/sublist"
+	"dunlin/internal/engine/mqttstore"
 	"dunlin/internal/proto/mqttwire"
 	"dunlin/internal/proto/wire"
 )
 
 // Plain implements client.Protocol.
-func (c *conn) Plain(subj []byte) []byte { return bytes.TrimPrefix(subj, []byte(republishPrefix)) }
+func (c *conn) Plain(subj []byte) []byte {
+	return bytes.TrimPrefix(subj, []byte(mqttstore.RepublishPrefix))
+}
 
 // Append implements client.Protocol.
 func (c *conn) Append(m *wire.Msg, s *sublist.Sub, own bool) (taken, full, over bool) {
@@ -24,7 +27,7 @@ func (c *conn) Append(m *wire.Msg, s *sublist.Sub, own bool) (taken, full, over 
 	case !fromLog && !sub.awaitsLogCopy(m):
 		return c.writer.writeMessage(m, plain, sub, new(mqttwire.Message))
 	case fromLog && sub.readsLog(): // otherwise a group's consumer delivers it, or the client has lowered the QoS to 0
-		if seq := seqOf(m.Body[:m.Header]); c.log.admitLive(seq) {
+		if seq := mqttstore.SeqOf(m.Body[:m.Header]); c.log.admitLive(seq) {
 			return c.log.offerMessage(m, seq, plain, sub)
 		}
 	}
@@ -108,14 +111,14 @@ func (l *logReader) readBatch() {
 	if room == 0 || c.subs.logged == 0 || c.session.resuming || !l.StartRead() {
 		return
 	}
-	q := batchRequest{Seq: l.Next(), Batch: min(room, readMax), MaxBytes: readBytesMax}
+	q := mqttstore.BatchRequest{Seq: l.Next(), Batch: min(room, readMax), MaxBytes: mqttstore.ReadBytesMax}
 	for s := range c.subs.all {
 		if s.readsLog() {
-			q.Subjects = s.appendSubjects(q.Subjects, logPrefix)
+			q.Subjects = s.appendSubjects(q.Subjects, mqttstore.LogPrefix)
 		}
 	}
 	l.read++
-	c.requestRead(messagesStream, kindLog, l.read, encodeJSON(&q))
+	c.requestRead(mqttstore.MessagesStream, kindLog, l.read, mqttstore.EncodeJSON(&q))
 }
 
 // handleRead handles a message that was read from the log, or the end of a batch.
@@ -124,12 +127,12 @@ func (l *logReader) handleRead(read uint64, m *wire.Msg) (over bool) {
 		return false
 	}
 	header := m.Body[:m.Header]
-	if !isStatus(header) {
-		if plain := storedSubject(header, logPrefix); len(plain) > 0 && l.AdmitRead() {
-			_, _, over = l.offerMessage(m, seqOf(header), plain, nil)
+	if !mqttstore.IsStatus(header) {
+		if plain := mqttstore.StoredSubject(header, mqttstore.LogPrefix); len(plain) > 0 && l.AdmitRead() {
+			_, _, over = l.offerMessage(m, mqttstore.SeqOf(header), plain, nil)
 		}
-	} else if readError(header) == nil { // after an error, tick asks again
-		l.EndRead(hasMore(header))
+	} else if mqttstore.ReadError(header) == nil { // after an error, tick asks again
+		l.EndRead(mqttstore.HasMore(header))
 		l.readBatch()
 	}
 	return over
@@ -152,7 +155,7 @@ func (l *logReader) skipExisting() (last uint64) {
 	if !l.hasPosition() || c.session.resuming {
 		return 0 // the client does not read older messages, or the subscription is not new
 	}
-	last, err := c.acct.lastSeq(c.client.Context(), messagesStream)
+	last, err := c.acct.store.LastSeq(c.client.Context(), mqttstore.MessagesStream)
 	if err != nil {
 		c.logError("MQTT client %q may get older messages: %v", err)
 		return 0

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"dunlin/internal/core/mqttsession"
+	"dunlin/internal/engine/mqttstore"
 	"dunlin/internal/proto/mqttwire"
 )
 
@@ -23,7 +24,7 @@ func (s *session) load(ctx context.Context, clean bool) (*mqttsession.Record, er
 	}
 	if clean { // it works without the streams, and waits for them only once
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, requestTimeout)
+		ctx, cancel = context.WithTimeout(ctx, mqttstore.DefaultTimeout)
 		defer cancel()
 	}
 	r, err := s.inherit(ctx, named)
@@ -103,7 +104,7 @@ func (s *session) adopt(ctx context.Context, named string, r *mqttsession.Record
 	a.addOffline(named, r, r.From, 0)
 	a.account.Tell(false)
 	// After an error, findRecord still returns this record, and the connection stores the next one.
-	err = a.storeFinal(named, &finalRecord{header: ttlHeader(r.Expiry), body: encodeJSON(r)})
+	err = a.storeFinal(named, &finalRecord{header: mqttstore.TTLHeader(r.Expiry), body: mqttstore.EncodeJSON(r)})
 	if both && err == nil {
 		s.delete(own, nil)
 		a.removeOffline(own)
@@ -145,7 +146,7 @@ func (a *accountState) returnToOwner(ctx context.Context, r *mqttsession.Record)
 	if err == nil && other == nil {
 		r.User = r.Owner.Name()
 		r.HoldMessages(time.Now().Unix())
-		if err = a.storeMessage(ctx, sessionPrefix+key, ttlHeader(r.Expiry), encodeJSON(r)); err == nil {
+		if err = a.store.StoreMessage(ctx, mqttstore.SessionPrefix+key, mqttstore.TTLHeader(r.Expiry), mqttstore.EncodeJSON(r)); err == nil {
 			a.addOffline(key, r, r.From, 0)
 			a.account.Tell(false)
 		}

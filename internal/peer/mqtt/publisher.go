@@ -11,6 +11,7 @@ import (
 	"dunlin/internal/base/bufpool"
 	"dunlin/internal/base/task"
 	"dunlin/internal/core/sublist"
+	"dunlin/internal/engine/mqttstore"
 	"dunlin/internal/proto/jsapi"
 	"dunlin/internal/proto/mqttwire"
 	"dunlin/internal/proto/subject"
@@ -158,7 +159,7 @@ func (p *publisher) publishMessage(m *mqttwire.Message) (mapped []byte, allowed 
 	if !p.conn.client.Publish(&out) {
 		return nil, false, nil
 	}
-	if len(out.Subject) > subject.LenMax-len(retainedPrefix) { // a mapping has made it longer
+	if len(out.Subject) > subject.LenMax-len(mqttstore.RetainedPrefix) { // a mapping has made it longer
 		return nil, false, errTopicLong
 	}
 	return out.Subject, true, nil // it is empty if a mapping has dropped the message
@@ -217,7 +218,7 @@ func (p *publisher) publishAndStore(m *mqttwire.Message, ack mqttwire.Type, kind
 		if msgID != nil {
 			header = appendField(slices.Clone(header), jsapi.HdrMsgID, msgID)
 		}
-		p.forwardToStream(logPrefix, subj, kind, uint64(m.ID), header, m.Payload)
+		p.forwardToStream(mqttstore.LogPrefix, subj, kind, uint64(m.ID), header, m.Payload)
 	}
 	return nil
 }
@@ -228,13 +229,13 @@ func (p *publisher) needsLog(subj []byte) bool {
 	if p.conn.acct.clustered() {
 		return true
 	}
-	return p.conn.client.Wanted(append(append(p.scratch[len(p.scratch):], republishPrefix...), subj...))
+	return p.conn.client.Wanted(append(append(p.scratch[len(p.scratch):], mqttstore.RepublishPrefix...), subj...))
 }
 
 // storeRetained stores m as the retained message of its subject. An empty message replaces that and then expires.
 func (p *publisher) storeRetained(m *mqttwire.Message, subj []byte) {
-	n := p.conn.acct.retainedStores.add()<<16 | uint64(m.ID)
-	p.forwardToStream(retainedPrefix, subj, kindRetainedStored, n, retainedHeader(m), m.Payload)
+	n := p.conn.acct.retainedStores.Add()<<16 | uint64(m.ID)
+	p.forwardToStream(mqttstore.RetainedPrefix, subj, kindRetainedStored, n, retainedHeader(m), m.Payload)
 }
 
 // forwardToStream publishes to a stream, using scratch if it has room. The response goes to conn.handleResponse.

@@ -9,6 +9,7 @@ import (
 	"dunlin/internal/core/account"
 	"dunlin/internal/core/mqttsession"
 	"dunlin/internal/engine/local"
+	"dunlin/internal/engine/mqttstore"
 	"dunlin/internal/peer/client"
 	"dunlin/internal/proto/mqttwire"
 	"dunlin/internal/proto/wire"
@@ -39,7 +40,7 @@ func TestNoLeaderIsNotNothing(t *testing.T) {
 		if r, err := a.findRecord(t.Context(), "key"); r != nil || (err == nil) != known {
 			t.Errorf("after %q, the session is %v, %v", status, r, err)
 		}
-		if list, err := a.readBatch(t.Context(), messagesStream, &batchRequest{Seq: 1, Batch: 1}); len(list) > 0 || (err == nil) != known {
+		if list, err := a.store.ReadBatch(t.Context(), mqttstore.MessagesStream, &mqttstore.BatchRequest{Seq: 1, Batch: 1}); len(list) > 0 || (err == nil) != known {
 			t.Errorf("after %q, the messages are %v, %v", status, list, err)
 		}
 	}
@@ -49,8 +50,8 @@ func TestNoLeaderIsNotNothing(t *testing.T) {
 func TestStatusIsNotAnAcknowledgement(t *testing.T) {
 	a := accountAnswering(t, noLeader)
 	stream := local.New(a.account, a.service.group, "", 2)
-	stream.Subscribe(sessionPrefix+">", "", func(m *local.Msg) { m.Respond([]byte(noLeader), nil) })
-	if err := a.storeMessage(t.Context(), sessionPrefix+"key", nil, []byte("{}")); !errors.Is(err, errRefused) {
+	stream.Subscribe(mqttstore.SessionPrefix+">", "", func(m *local.Msg) { m.Respond([]byte(noLeader), nil) })
+	if err := a.store.StoreMessage(t.Context(), mqttstore.SessionPrefix+"key", nil, []byte("{}")); !errors.Is(err, mqttstore.ErrRefused) {
 		t.Errorf("storing returned %v, want a refusal", err)
 	}
 }

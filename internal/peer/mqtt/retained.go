@@ -2,9 +2,9 @@ package mqtt
 
 import (
 	"math"
-	"sync"
 
 	"dunlin/internal/core/mqttsession"
+	"dunlin/internal/engine/mqttstore"
 	"dunlin/internal/proto/jsapi"
 	"dunlin/internal/proto/mqttwire"
 	"dunlin/internal/proto/wire"
@@ -33,9 +33,9 @@ func (r *retainedReader) queueReplays(indexes []int) {
 		return
 	}
 	stored := make(chan struct{})
-	c.acct.retainedStores.afterStored(func() { close(stored) })
+	c.acct.retainedStores.AfterStored(func() { close(stored) })
 	_ = wait(ctx, stored) // it only fails at shutdown
-	last, err := c.acct.lastSeq(ctx, retainedStream)
+	last, err := c.acct.store.LastSeq(ctx, mqttstore.RetainedStream)
 	if err != nil {
 		c.logError("MQTT client %q may get retained messages twice: %v", err)
 		last = math.MaxUint64
@@ -73,13 +73,13 @@ func (r *retainedReader) subscriptionOf(p *mqttsession.Replay) *subscription {
 }
 
 func (r *retainedReader) requestBatch(s *subscription, kind byte, n, from uint64, limit int) {
-	q := batchRequest{Seq: from, Subjects: s.appendSubjects(nil, retainedPrefix), Batch: limit, MaxBytes: readBytesMax}
-	r.conn.requestRead(retainedStream, kind, n, encodeJSON(&q))
+	q := mqttstore.BatchRequest{Seq: from, Subjects: s.appendSubjects(nil, mqttstore.RetainedPrefix), Batch: limit, MaxBytes: mqttstore.ReadBytesMax}
+	r.conn.requestRead(mqttstore.RetainedStream, kind, n, mqttstore.EncodeJSON(&q))
 }
 
 // deliverable returns the subject that a retained message was published to, and whether s gets the message.
 func (r *retainedReader) deliverable(m *wire.Msg, s *subscription) (plain []byte, ok bool) {
-	plain = storedSubject(m.Body[:m.Header], retainedPrefix)
+	plain = mqttstore.StoredSubject(m.Body[:m.Header], mqttstore.RetainedPrefix)
 	return plain, len(plain) > 0 && len(m.Body) > m.Header && !s.hides(plain) && r.conn.client.MayReceive(plain)
 }
 
@@ -89,11 +89,11 @@ func (r *retainedReader) handleReplayRead(n uint64, m *wire.Msg) (over bool) {
 	if p == nil || p.Number != n {
 		return false
 	}
-	s, seq := r.subscriptionOf(p), seqOf(header)
+	s, seq := r.subscriptionOf(p), mqttstore.SeqOf(header)
 	switch {
-	case s != nil && readError(header) != nil: // tick asks again
-	case s == nil || isStatus(header):
-		p.EndRead(hasMore(header))
+	case s != nil && mqttstore.ReadError(header) != nil: // tick asks again
+	case s == nil || mqttstore.IsStatus(header):
+		p.EndRead(mqttstore.HasMore(header))
 		r.readReplay()
 	case p.AdmitRead(seq):
 		over = r.offerMessage(p, s, m, seq)
@@ -142,7 +142,7 @@ func (r *retainedReader) startScan(at int, s *subscription) {
 	q.Lock()
 	s.scan = r.NewScan()
 	q.Unlock()
-	r.conn.acct.retainedStores.afterStored(func() {
+	r.conn.acct.retainedStores.AfterStored(func() {
 		q.Lock()
 		defer q.Unlock()
 		r.readScan(at, s)
@@ -152,7 +152,7 @@ func (r *retainedReader) startScan(at int, s *subscription) {
 // readScan requests the next batch of a scan, unless the stream is known to have no more.
 func (r *retainedReader) readScan(at int, s *subscription) {
 	a := r.conn.acct
-	if last, ok := a.service.options.Last(a.account.Name, retainedStream); ok && last < s.scan.Next {
+	if last, ok := a.store.LocalLastSeq(mqttstore.RetainedStream); ok && last < s.scan.Next {
 		s.scan.Next = 0
 		return
 	}
@@ -167,13 +167,13 @@ func (r *retainedReader) handleScanRead(n uint64, m *wire.Msg) (over bool) {
 	}
 	s, header := list[at], m.Body[:m.Header]
 	switch {
-	case readError(header) != nil:
+	case mqttstore.ReadError(header) != nil:
 		s.scan.Mark = s.scan.Next // the next tick asks again
-	case isStatus(header):
-		if s.scan.EndRead(leadingNumber(wire.Field(header, jsapi.HdrLastSeq)), hasMore(header)) {
+	case mqttstore.IsStatus(header):
+		if s.scan.EndRead(mqttstore.LeadingNumber(wire.Field(header, jsapi.HdrLastSeq)), mqttstore.HasMore(header)) {
 			r.readScan(at, s)
 		}
-	case s.scan.AdmitRead(seqOf(header)):
+	case s.scan.AdmitRead(mqttstore.SeqOf(header)):
 		if plain, ok := r.deliverable(m, s); ok {
 			_, _, over = r.conn.writer.writeMessage(m, plain, s, &mqttwire.Message{Retain: true})
 		}
@@ -194,61 +194,4 @@ func (r *retainedReader) tick(poll bool) {
 			s.scan.Mark = s.scan.Next
 		}
 	}
-}
-
-// storeBarrier makes a new subscription wait until the retained messages published before it are stored.
-type storeBarrier struct {
-	mu                       sync.Mutex
-	sent, stored, sentAtTick uint64 // messages are numbered from 1
-	waiters                  []storeWaiter
-}
-
-type storeWaiter struct {
-	until uint64
-	fn    func()
-}
-
-// add returns the number of a message that is about to be sent to the stream.
-func (b *storeBarrier) add() uint64 {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.sent++
-	return b.sent
-}
-
-// markStored records that all messages up to n are stored.
-func (b *storeBarrier) markStored(n uint64) {
-	b.mu.Lock()
-	b.stored = max(b.stored, n)
-	count := 0
-	for count < len(b.waiters) && b.waiters[count].until <= b.stored {
-		count++
-	}
-	ready := b.waiters[:count]
-	b.waiters = b.waiters[count:]
-	b.mu.Unlock()
-	for _, w := range ready {
-		w.fn()
-	}
-}
-
-// tick stops waiting for messages that were sent before the previous tick, since their response may have been lost.
-func (b *storeBarrier) tick() {
-	b.mu.Lock()
-	overdue := b.sentAtTick
-	b.sentAtTick = b.sent
-	b.mu.Unlock()
-	b.markStored(overdue)
-}
-
-// afterStored calls fn once all messages that have been sent so far are stored.
-func (b *storeBarrier) afterStored(fn func()) {
-	b.mu.Lock()
-	if b.stored < b.sent {
-		b.waiters = append(b.waiters, storeWaiter{b.sent, fn})
-		b.mu.Unlock()
-		return
-	}
-	b.mu.Unlock()
-	fn()
 }

@@ -9,6 +9,7 @@ import (
 
 	"dunlin/internal/base/task"
 	"dunlin/internal/core/mqttsession"
+	"dunlin/internal/engine/mqttstore"
 	"dunlin/internal/proto/mqttwire"
 )
 
@@ -39,7 +40,7 @@ func (s *session) open(h *mqttwire.Hello) (r *mqttsession.Record, err error) {
 	}
 	acct := c.host.Service().AddAccount(c.client.Account())
 	err = acct.prepareStreams(ctx)
-	if errors.Is(err, errNoStreams) {
+	if errors.Is(err, mqttstore.ErrNoStreams) {
 		if s.persistent {
 			return nil, errPersistent
 		}
@@ -77,7 +78,7 @@ func (s *session) loadRecord(ctx context.Context, clean bool) (*mqttsession.Reco
 	unstored := c.acct.replaceFinal(s.key, nil) // this connection will store a newer record
 	if clean {
 		if r != nil {
-			r, err = nil, c.acct.storeMessage(ctx, sessionPrefix+s.key, ttlHeader(1), nil)
+			r, err = nil, c.acct.store.StoreMessage(ctx, mqttstore.SessionPrefix+s.key, mqttstore.TTLHeader(1), nil)
 		}
 		c.acct.removeOffline(s.key)
 	}
@@ -149,9 +150,9 @@ func (s *session) ensureRecorded() error {
 		return nil
 	}
 	s.recorded = true
-	body := encodeJSON(s.snapshot(c.groups.TakeOwnership()))
+	body := mqttstore.EncodeJSON(s.snapshot(c.groups.TakeOwnership()))
 	c.queue.Unlock()
-	if err := c.acct.storeMessage(c.client.Context(), sessionPrefix+s.key, nil, body); err != nil {
+	if err := c.acct.store.StoreMessage(c.client.Context(), mqttstore.SessionPrefix+s.key, nil, body); err != nil {
 		return fmt.Errorf("%w: %w", errUnavailable, err)
 	}
 	return nil
@@ -176,15 +177,15 @@ func (s *session) beginSave() {
 	c := s.conn
 	s.Begin()
 	s.recorded = true
-	body := encodeJSON(s.snapshot(c.groups.TakeOwnership()))
-	c.acct.client.Publish(sessionPrefix+s.key, string(c.acct.appendReply(nil, c.client.ID(), kindSessionSaved, 0)), nil, body)
+	body := mqttstore.EncodeJSON(s.snapshot(c.groups.TakeOwnership()))
+	c.acct.client.Publish(mqttstore.SessionPrefix+s.key, string(c.acct.appendReply(nil, c.client.ID(), kindSessionSaved, 0)), nil, body)
 }
 
 // handleSaved sends what was waiting for the record to be stored. The caller holds the lock.
 func (s *session) handleSaved(ack []byte) (over bool) {
-	c, stored := s.conn, !storeFailed(ack)
+	c, stored := s.conn, !mqttstore.StoreFailed(ack)
 	if stored {
-		c.acct.groupAcks.sendAcks(c.groups.Acks...)
+		c.acct.confirmAcks(c.groups.Acks...)
 		c.groups.Acks = nil
 	}
 	over = c.writer.writePacket(s.Finish(stored))
@@ -227,7 +228,7 @@ func (s *session) end() {
 	if s.expiry != neverExpires {
 		r.Expiry = s.expiry
 	}
-	final := &finalRecord{header: ttlHeader(r.Expiry), body: encodeJSON(r), acks: acks}
+	final := &finalRecord{header: mqttstore.TTLHeader(r.Expiry), body: mqttstore.EncodeJSON(r), acks: acks}
 	c.queue.Unlock()
 	if err := c.acct.storeFinal(s.key, final); err != nil {
 		c.logError("MQTT client %q: its session is not stored yet; trying again: %v", err)
@@ -238,7 +239,7 @@ func (s *session) end() {
 
 // delete removes the record under key, and then sends acks to the consumers of groups.
 func (s *session) delete(key string, acks []string) {
-	if err := s.conn.acct.storeFinal(key, &finalRecord{header: ttlHeader(1), acks: acks}); err != nil {
+	if err := s.conn.acct.storeFinal(key, &finalRecord{header: mqttstore.TTLHeader(1), acks: acks}); err != nil {
 		s.conn.logError("MQTT client %q: its session has ended and is not removed yet; trying again: %v", err)
 	}
 }

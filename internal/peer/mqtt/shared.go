@@ -4,11 +4,11 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"sync"
 	"time"
 
 	"dunlin/internal/core/mqttsession"
 	"dunlin/internal/core/sublist"
+	"dunlin/internal/engine/mqttstore"
 	"dunlin/internal/proto/jsapi"
 	"dunlin/internal/proto/mqttwire"
 	"dunlin/internal/proto/wire"
@@ -47,24 +47,24 @@ type member struct {
 // joinGroup creates the consumer for s if necessary, and starts pulling. The reader calls it without the lock.
 func (g *sharedGroups) joinGroup(s *subscription) error {
 	c, name := g.conn, "share_"+mqttsession.Key("", string(s.Text))
-	req := jsapi.CreateConsumerRequest{Stream: messagesStream, Action: jsapi.CreateOrUpdate, Config: jsapi.ConsumerConfig{
+	req := jsapi.CreateConsumerRequest{Stream: mqttstore.MessagesStream, Action: jsapi.CreateOrUpdate, Config: jsapi.ConsumerConfig{
 		Durable: name, Name: name, DeliverPolicy: jsapi.DeliverNew, AckPolicy: jsapi.AckExplicit, AckWait: groupAckWait,
-		MaxDeliver: -1, FilterSubject: logPrefix + s.subj, MaxAckPending: -1, Description: "MQTT: " + string(s.Text),
+		MaxDeliver: -1, FilterSubject: mqttstore.LogPrefix + s.subj, MaxAckPending: -1, Description: "MQTT: " + string(s.Text),
 	}}
 	if s.parent {
-		req.Config.FilterSubjects, req.Config.FilterSubject = s.appendSubjects(nil, logPrefix), ""
+		req.Config.FilterSubjects, req.Config.FilterSubject = s.appendSubjects(nil, mqttstore.LogPrefix), ""
 	}
 	if !c.session.persistent {
 		req.Config.InactiveThreshold, req.Action = groupIdle, jsapi.CreateOnly
 	}
 	var got struct{ Error *jsapi.Error }
-	if err := c.acct.callAPI(c.client.Context(), "CONSUMER.CREATE."+messagesStream+"."+name, encodeJSON(&req), &got); err != nil {
+	if err := c.acct.store.CallAPI(c.client.Context(), "CONSUMER.CREATE."+mqttstore.MessagesStream+"."+name, mqttstore.EncodeJSON(&req), &got); err != nil {
 		return err
 	}
 	if got.Error != nil && !errors.Is(got.Error, jsapi.ErrConsumerAlreadyExists) {
 		return got.Error
 	}
-	m := &member{conn: c, pullSubject: apiPrefix + "CONSUMER.MSG.NEXT." + messagesStream + "." + name}
+	m := &member{conn: c, pullSubject: c.acct.store.API + "CONSUMER.MSG.NEXT." + mqttstore.MessagesStream + "." + name}
 	m.subj, m.group = []byte(s.subj), s.group
 	m.inbox = pullPrefix + c.acct.service.server + "." + c.cid + "." + name
 	m.sub = c.acct.subscribe(m, m.inbox)
@@ -114,7 +114,7 @@ func (m *member) Deliver(run []wire.Msg, _ *sublist.Sub, b *sublist.Batch) int {
 	}
 	sub := c.subs.find(func(s *subscription) bool { return s.member == m })
 	for i := range run {
-		if msg := &run[i]; isStatus(msg.Body[:msg.Header]) {
+		if msg := &run[i]; mqttstore.IsStatus(msg.Body[:msg.Header]) {
 			m.requested = 0 // the pull request has ended
 		} else {
 			m.requested = max(m.requested-1, 0)
@@ -129,7 +129,7 @@ func (m *member) Deliver(run []wire.Msg, _ *sublist.Sub, b *sublist.Batch) int {
 
 // deliverMessage sends the client a message from a consumer, or returns it to the group. sub may be nil.
 func (g *sharedGroups) deliverMessage(m *wire.Msg, sub *subscription) (over bool) {
-	c, plain, ack := g.conn, bytes.TrimPrefix(m.Subject, []byte(logPrefix)), string(m.Reply)
+	c, plain, ack := g.conn, bytes.TrimPrefix(m.Subject, []byte(mqttstore.LogPrefix)), string(m.Reply)
 	address, ok := jsapi.ParseAckAddress(m.Reply)
 	if !ok {
 		return false // it does not come from the consumer
@@ -158,7 +158,7 @@ func (g *sharedGroups) deliverMessage(m *wire.Msg, sub *subscription) (over bool
 func (g *sharedGroups) handleAck(id uint16, to mqttsession.State) bool {
 	ack, confirm, known := g.Acknowledge(id, to, g.conn.session.persistent)
 	if ack != "" && confirm {
-		g.conn.acct.groupAcks.sendAcks(ack)
+		g.conn.acct.confirmAcks(ack)
 	} else if ack != "" {
 		g.conn.acct.notifyConsumers(ackDone, ack)
 	}
@@ -181,17 +181,17 @@ func (g *sharedGroups) resumeOwned(owned []mqttsession.OwnedFlight) {
 
 // refetchMessage reads a message from the log that the client may not have received.
 func (g *sharedGroups) refetchMessage(id uint16, seq uint64) {
-	g.conn.requestRead(messagesStream, kindRefetch, uint64(id), fmt.Appendf(nil, `{"seq":%d}`, seq))
+	g.conn.requestRead(mqttstore.MessagesStream, kindRefetch, uint64(id), fmt.Appendf(nil, `{"seq":%d}`, seq))
 }
 
 // handleRefetch sends the message that refetchMessage has requested.
 func (g *sharedGroups) handleRefetch(id uint16, m *wire.Msg) (over bool) {
 	c, header, d := g.conn, m.Body[:m.Header], g.Deliveries[id]
-	if d == nil || !d.Refetch || readError(header) != nil {
+	if d == nil || !d.Refetch || mqttstore.ReadError(header) != nil {
 		return false // after an error, tick asks again
 	}
 	d.Refetch = false
-	if plain := storedSubject(header, logPrefix); !isStatus(header) && len(plain) > 0 && c.client.MayReceive(plain) {
+	if plain := mqttstore.StoredSubject(header, mqttstore.LogPrefix); !mqttstore.IsStatus(header) && len(plain) > 0 && c.client.MayReceive(plain) {
 		sent, _, over := c.writer.writeMessage(m, plain, new(subscription), &mqttwire.Message{QoS: 2, ID: id, Dup: true})
 		if sent || byte(c.state.Load()) == 0 { // a client that has just disconnected gets it next time
 			return over
@@ -226,49 +226,10 @@ func (a *accountState) notifyConsumers(kind string, subjects ...string) {
 	}
 }
 
-// groupAcks acknowledges QoS 2 messages to the consumers of groups. Each acknowledgement is repeated until it is
-// confirmed, so that no other member gets the message.
-type groupAcks struct {
-	acct *accountState
-	mu   sync.Mutex
-	last uint64
-	open map[uint64]groupAck // by the number in the reply subject
-}
-
-type groupAck struct {
-	to string
-	at time.Time
-}
-
-func (g *groupAcks) sendAcks(subjects ...string) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
+// confirmAcks acknowledges QoS 2 messages to the consumers of groups. Each acknowledgement is repeated until it is
+// confirmed, so that no other member gets the message. After DuplicateWindow, the consumer counts as removed.
+func (a *accountState) confirmAcks(subjects ...string) {
 	for _, to := range subjects {
-		g.last++
-		g.open[g.last] = groupAck{to, time.Now()}
-		g.publishAck(g.last)
-	}
-}
-
-func (g *groupAcks) publishAck(n uint64) {
-	g.acct.client.Request(g.open[n].to, string(g.acct.appendReply(nil, 0, kindGroupAck, n)), nil, []byte(ackDone))
-}
-
-func (g *groupAcks) confirmAck(n uint64) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	delete(g.open, n)
-}
-
-// repeatAcks repeats unconfirmed acknowledgements. After duplicateWindow it assumes that the consumer was removed.
-func (g *groupAcks) repeatAcks() {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	for n, ack := range g.open {
-		if age := time.Since(ack.at); age > duplicateWindow {
-			delete(g.open, n)
-		} else if age > retryInterval {
-			g.publishAck(n)
-		}
+		a.store.Send(&mqttstore.Parcel{Subject: to, Body: []byte(ackDone), Lifetime: mqttstore.DuplicateWindow})
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"dunlin/internal/base/task"
 	"dunlin/internal/core/mqttsession"
 	"dunlin/internal/engine/authn"
+	"dunlin/internal/engine/mqttstore"
 	"dunlin/internal/proto/mqttwire"
 	"dunlin/internal/proto/subject"
 	"dunlin/internal/proto/wire"
@@ -214,7 +215,7 @@ func (t *subscriptions) addFilter(f *mqttwire.Filter, id uint32) byte {
 		refusal = t.subscribeNATS(at, "", s.group, nil)
 	}
 	if refusal == "" && s.QoS > 0 && !(hadQoS && intact) {
-		refusal = t.subscribeNATS(at, republishPrefix, nil, []byte{storedMark})
+		refusal = t.subscribeNATS(at, mqttstore.RepublishPrefix, nil, []byte{storedMark})
 	}
 	if refusal == "" && s.shared && s.QoS > 0 && s.member == nil {
 		if err := c.groups.joinGroup(&s); err != nil {

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"dunlin/internal/core/sublist"
+	"dunlin/internal/engine/mqttstore"
 	"dunlin/internal/proto/sysapi"
 	"dunlin/internal/proto/wire"
 )
@@ -90,7 +91,7 @@ func (cl *claim) announce(key string) {
 // evict closes the connection and waits until the claim is released.
 func (cl *claim) evict(ctx context.Context, reason sysapi.CloseReason) error {
 	cl.conn.client.Close(reason)
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	ctx, cancel := context.WithTimeout(ctx, mqttstore.DefaultTimeout)
 	defer cancel()
 	return wait(ctx, cl.done)
 }
@@ -100,12 +101,12 @@ func (cl *claim) evict(ctx context.Context, reason sysapi.CloseReason) error {
 func (a *accountState) evictRemote(ctx context.Context, key string, payload []byte) (refused bool, err error) {
 	for try := 0; a.connectedElsewhere(key); try++ {
 		// There is no response if the connection has closed and the news is still on its way.
-		attempt, cancel := context.WithTimeout(ctx, requestTimeout/takeoverTries)
-		resp, err := a.request(attempt, takeoverPrefix+key, payload)
+		attempt, cancel := context.WithTimeout(ctx, mqttstore.DefaultTimeout/takeoverTries)
+		resp, err := a.store.Request(attempt, takeoverPrefix+key, payload)
 		cancel()
-		retry := errors.Is(err, context.DeadlineExceeded) || errors.Is(err, errNoStreams)
+		retry := errors.Is(err, context.DeadlineExceeded) || errors.Is(err, mqttstore.ErrNoStreams)
 		if !retry || try == takeoverTries {
-			return string(resp.body) == inUse, err
+			return string(resp.Body) == inUse, err
 		}
 	}
 	return false, nil

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"dunlin/internal/engine/broker"
+	"dunlin/internal/engine/mqttstore"
 	"dunlin/internal/proto/mqttwire"
 	"dunlin/internal/proto/wire"
 )
@@ -56,7 +57,7 @@ func (c *conn) publishWill(w *mqttwire.Message) error {
 		c.publisher.storeRetained(w, subj)
 	}
 	if w.QoS > 0 && c.publisher.needsLog(subj) {
-		c.publisher.forwardToStream(logPrefix, subj, kindRequest, 0, headerOf(w), w.Payload)
+		c.publisher.forwardToStream(mqttstore.LogPrefix, subj, kindRequest, 0, headerOf(w), w.Payload)
 	}
 	return nil
 }
@@ -114,10 +115,10 @@ func (c *conn) publishDelayed(w *mqttwire.Message) error {
 	pub.Publish(&m, pub.Lookup(m.Subject), false)
 	pub.FlushAll()
 	if w.Retain {
-		a.client.Publish(retainedPrefix+name, "", retainedHeader(w), w.Payload)
+		a.client.Publish(mqttstore.RetainedPrefix+name, "", retainedHeader(w), w.Payload)
 	}
 	if w.QoS > 0 {
-		a.client.Publish(logPrefix+name, "", header, w.Payload)
+		a.client.Publish(mqttstore.LogPrefix+name, "", header, w.Payload)
 	}
 	return nil
 }

@@ -1,4 +1,4 @@
-package mqtt
+package mqttstore
 
 import (
 	"context"
@@ -41,18 +41,26 @@ func (q *lastSeqQuery) get(ask func() (uint64, error)) (uint64, error) {
 	return result.seq, result.err
 }
 
-// lastSeq returns the newest sequence of the log or of the stream of retained messages.
-func (a *accountState) lastSeq(ctx context.Context, stream string) (uint64, error) {
-	if seq, ok := a.service.options.Last(a.account.Name, stream); ok {
+// LastSeq returns the newest sequence of the log or of the stream of retained messages.
+func (s *Store) LastSeq(ctx context.Context, stream string) (uint64, error) {
+	if seq, ok := s.LocalLastSeq(stream); ok {
 		return seq, nil
 	}
-	q := &a.lastMessage
-	if stream == retainedStream {
-		q = &a.lastRetained
+	q := &s.lastMessage
+	if stream == RetainedStream {
+		q = &s.lastRetained
 	}
 	return q.get(func() (uint64, error) {
 		var info struct{ State jsapi.StreamState }
-		err := a.callAPI(ctx, "STREAM.INFO."+stream, nil, &info)
+		err := s.CallAPI(ctx, "STREAM.INFO."+stream, nil, &info)
 		return info.State.LastSeq, err
 	})
+}
+
+// LocalLastSeq is LastSeq without a request. ok is false if only another server knows.
+func (s *Store) LocalLastSeq(stream string) (seq uint64, ok bool) {
+	if s.options.Last == nil {
+		return 0, false
+	}
+	return s.options.Last(s.account.Name, stream)
 }

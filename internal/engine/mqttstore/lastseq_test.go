@@ -1,4 +1,4 @@
-package mqtt
+package mqttstore
 
 import (
 	"sync"

@@ -1,0 +1,51 @@
+package mqttstore
+
+import (
+	"math/rand/v2"
+	"sync"
+	"time"
+
+	"dunlin/internal/base/task"
+	"dunlin/internal/core/account"
+	"dunlin/internal/engine/local"
+	"dunlin/internal/proto/jsapi"
+)
+
+// Options are the same for all accounts of a server.
+type Options struct {
+	// Last returns a stream's newest sequence, or 0 if it never had a message. ok is false if only another server knows.
+	Last func(account, stream string) (seq uint64, ok bool)
+}
+
+// directGet follows the prefix of the API in a read, and precedes the name of the stream.
+const directGet = "DIRECT.GET."
+
+// Store sends an account's requests to its MQTT streams.
+type Store struct {
+	Writer  *local.Client // publishes what the streams store
+	API     string        // the prefix of the JetStream API
+	Timeout time.Duration // for a response
+
+	account *account.Account
+	options *Options
+	reader  *local.Client // for reads, so that they do not wait until the publishes of Writer are stored
+	reply   func(n uint64) []byte
+
+	lastMessage, lastRetained lastSeqQuery
+
+	mu            sync.Mutex // guards the rest
+	requests      map[uint64]*pendingRequest
+	parcels       map[uint64]*Parcel
+	parcelBytes   int
+	lastRequestID uint64 // requests and parcels share the numbers
+}
+
+// New returns the store of acc. reply returns the reply subject for a number; the caller subscribes to these subjects,
+// and passes their messages to HandleResponse.
+func New(acc *account.Account, group *task.Group, reply func(n uint64) []byte, o *Options) *Store {
+	return &Store{
+		Writer: local.New(acc, group, "", rand.Uint64()), reader: local.New(acc, group, "", rand.Uint64()),
+		API: jsapi.Prefix(""), Timeout: DefaultTimeout, account: acc, options: o, reply: reply,
+		requests: map[uint64]*pendingRequest{}, parcels: map[uint64]*Parcel{},
+	}
+}
