@@ -2,9 +2,9 @@ package conformance
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"strconv"
 	"sync"
 	"testing"
@@ -198,6 +198,58 @@ func (r *receiver) take(conn net.Conn, p packets.ControlPacket, ready chan<- err
 	return nil
 }
 
+// sender publishes as the standard says. After a reconnect, Paho for MQTT 3.1.1 publishes a message again that it has
+// already released, which makes it a new message.
+type sender struct {
+	addr string
+	conn net.Conn
+	open []packets.ControlPacket // PUBLISH or PUBREL, in their order
+}
+
+// connect resumes the session, and repeats what is not acknowledged.
+func (s *sender) connect(t *testing.T) {
+	t.Helper()
+	conn, err := net.Dial("tcp", s.addr)
+	must(t, err)
+	t.Cleanup(func() { _ = conn.Close() })
+	must(t, conn.SetDeadline(time.Now().Add(4*soon)))
+	hello := packets.NewControlPacket(packets.Connect).(*packets.ConnectPacket)
+	hello.ProtocolName, hello.ProtocolVersion, hello.ClientIdentifier = "MQTT", 4, "sender"
+	got(t, "the code in CONNACK", fmt.Sprint(exchange[*packets.ConnackPacket](t, conn, hello).ReturnCode), "0")
+	s.conn = conn
+	for _, p := range s.open {
+		if p, ok := p.(*packets.PublishPacket); ok {
+			p.Dup = true
+		}
+		must(t, p.Write(conn))
+	}
+}
+
+func (s *sender) publish(t *testing.T, id uint16, qos byte, payload string) {
+	t.Helper()
+	p := packets.NewControlPacket(packets.Publish).(*packets.PublishPacket)
+	p.MessageID, p.Qos, p.TopicName, p.Payload = id, qos, fmt.Sprint("q/", qos), []byte(payload)
+	s.open = append(s.open, p)
+	must(t, p.Write(s.conn))
+}
+
+// settle handles acknowledgements until only so many messages are open.
+func (s *sender) settle(t *testing.T, left int) {
+	t.Helper()
+	for len(s.open) > left {
+		ack, err := packets.ReadPacket(s.conn)
+		must(t, err)
+		id := ack.Details().MessageID
+		s.open = slices.DeleteFunc(s.open, func(p packets.ControlPacket) bool { return p.Details().MessageID == id })
+		if _, ok := ack.(*packets.PubrecPacket); ok {
+			release := packets.NewControlPacket(packets.Pubrel).(*packets.PubrelPacket)
+			release.MessageID = id
+			s.open = append(s.open, release)
+			must(t, release.Write(s.conn))
+		}
+	}
+}
+
 // TestMQTTCrashes kills the server while devices publish: nothing that was acknowledged is lost, and nothing with QoS 2 comes twice.
 func TestMQTTCrashes(t *testing.T) {
 	t.Parallel()
@@ -218,27 +270,19 @@ func TestMQTTCrashes(t *testing.T) {
 		<-ended
 	}()
 	must(t, receive(t, ready, "the first SUBACK"))
-	p := device(t, addr, "pub", nil)
+	p := &sender{addr: addr}
+	p.connect(t)
 	const each, crashes = 300, 4
 	for n := range crashes {
-		var tokens []mqtt.Token
 		for i := range each {
 			qos := byte(1 + i%2)
-			tokens = append(tokens, p.Publish(fmt.Sprint("q/", qos), qos, false, fmt.Sprintf("%d/%d/%d", qos, n, i)))
-			if i == each/2 {
-				s.Kill()
-				s.start()
-			}
+			p.publish(t, uint16(1+i), qos, fmt.Sprintf("%d/%d/%d", qos, n, i))
 		}
-		for _, token := range tokens {
-			if !token.WaitTimeout(4 * soon) {
-				t.Fatal("PUBLISH is not answered")
-			}
-			// Paho reports a write to the killed server as an error, and still sends the message again after it reconnects.
-			if _, failedWrite := errors.AsType[*net.OpError](token.Error()); !failedWrite {
-				must(t, token.Error())
-			}
-		}
+		p.settle(t, each*(crashes-n)/(crashes+1)) // each crash finds the exchanges at another step
+		s.Kill()
+		s.start()
+		p.connect(t)
+		p.settle(t, 0)
 	}
 	eventually(t, "all messages come", func() bool {
 		r.mu.Lock()

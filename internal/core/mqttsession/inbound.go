@@ -1,11 +1,6 @@
 package mqttsession
 
-import (
-	"crypto/sha256"
-	"encoding/hex"
-
-	"dunlin/internal/proto/mqttwire"
-)
+import "dunlin/internal/proto/mqttwire"
 
 const (
 	pendingMax   = 0xffff  // acknowledgements that a client can wait for: one for each packet ID
@@ -81,7 +76,7 @@ type Unreleased struct {
 type Held struct {
 	Message mqttwire.Message
 	Seq     uint64 // in the stream of sessions; 0 until the message is stored there
-	Digest  string // set instead of the content if the message has been released already
+	Done    bool   // the exchange is complete, and Message has only its ID
 }
 
 // Get returns the message with a packet ID, or nil.
@@ -89,6 +84,9 @@ func (u *Unreleased) Get(id uint16) *Held { return u.byID[id] }
 
 // Full reports whether new messages should be kept only in the stream.
 func (u *Unreleased) Full() bool { return u.bytes > heldBytesMax }
+
+// Empty reports whether no message is cached.
+func (u *Unreleased) Empty() bool { return len(u.byID) == 0 }
 
 // Add caches a message, replacing any other with its packet ID.
 func (u *Unreleased) Add(h *Held) {
@@ -112,20 +110,3 @@ func (u *Unreleased) Remove(id uint16) *Held {
 
 // Stored reports whether h exists and is in the stream.
 func (h *Held) Stored() bool { return h != nil && h.Seq > 0 }
-
-// Matches reports whether m repeats h, rather than reusing its packet ID.
-func (h *Held) Matches(m *mqttwire.Message) bool {
-	if h.Digest != "" {
-		return h.Digest == Digest(m)
-	}
-	return Digest(&h.Message) == Digest(m)
-}
-
-// Digest identifies a message by its topic and payload.
-func Digest(m *mqttwire.Message) string {
-	h := sha256.New()
-	h.Write(m.Topic)
-	h.Write([]byte{0})
-	h.Write(m.Payload)
-	return hex.EncodeToString(h.Sum(nil)[:8])
-}

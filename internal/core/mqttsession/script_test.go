@@ -257,12 +257,9 @@ func (s *script) callUnreleased(c call) string {
 		return mqttwire.Message{ID: id, Topic: []byte(c.words[2]), Payload: make([]byte, c.number(3))}
 	}
 	switch c.words[0] {
-	case "add": // ID TOPIC SIZE [stored | released]
+	case "add": // ID TOPIC SIZE [stored]
 		h := &Held{Message: message()}
-		if c.has("released") {
-			h = &Held{Message: mqttwire.Message{ID: id}, Digest: Digest(&h.Message)}
-		}
-		if c.has("stored") || c.has("released") {
+		if c.has("stored") {
 			h.Seq = 1
 		}
 		u.Add(h)
@@ -271,12 +268,6 @@ func (s *script) callUnreleased(c call) string {
 		return either(u.Remove(id) != nil, "removed, ", "unknown ID, ") + either(u.Full(), "full", "not full")
 	case "stored": // ID
 		return fmt.Sprint(u.Get(id).Stored())
-	case "repeat": // ID TOPIC SIZE
-		m := message()
-		return either(u.Get(id).Matches(&m), "same message", "another message")
-	case "digest": // ID TOPIC SIZE
-		m := message()
-		return Digest(&m)
 	}
 	return c.unknown()
 }

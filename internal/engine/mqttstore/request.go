@@ -20,6 +20,7 @@ const (
 	DefaultTimeout = 5 * time.Second
 	// ReadBytesMax limits the bytes in one read.
 	ReadBytesMax = 1 << 20
+	readAllBatch = 1000
 )
 
 // Errors of requests.
@@ -129,6 +130,21 @@ func (s *Store) ReadBatch(ctx context.Context, stream string, q *BatchRequest) (
 	return list, cmp.Or(err, ReadError(end.Header))
 }
 
+// ReadAll calls visit for each message of a stream whose subject matches filter.
+func (s *Store) ReadAll(ctx context.Context, stream, filter string, visit func(Response)) error {
+	q := BatchRequest{Seq: 1, Subjects: []string{filter}, Batch: readAllBatch, MaxBytes: ReadBytesMax}
+	for {
+		list, err := s.ReadBatch(ctx, stream, &q)
+		if err != nil || len(list) == 0 {
+			return err
+		}
+		for _, resp := range list {
+			visit(resp)
+			q.Seq = SeqOf(resp.Header) + 1
+		}
+	}
+}
+
 // ReadSession returns the message that the stream of sessions has for a subject, or a status if it has none.
 func (s *Store) ReadSession(ctx context.Context, subj string) (Response, error) {
 	return s.Request(ctx, s.API+directGet+SessionsStream+"."+subj, nil)
@@ -190,6 +206,15 @@ func SeqOf(header []byte) uint64 {
 		return 0
 	}
 	return n
+}
+
+// StoredAt returns the time of a stored message, or the present if its header has none.
+func StoredAt(header []byte) time.Time {
+	at, err := time.Parse(time.RFC3339Nano, string(wire.Field(header, jsapi.HdrTimeStamp)))
+	if err != nil {
+		return time.Now()
+	}
+	return at
 }
 
 // LeadingNumber parses the digits at the start of b.

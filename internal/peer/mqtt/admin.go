@@ -123,5 +123,6 @@ func (a *accountState) removeSession(ctx context.Context, key string) error {
 	if err != nil {
 		return fmt.Errorf("the server keeps trying: %w", err)
 	}
+	a.dropUnreleased(ctx, key)
 	return nil
 }

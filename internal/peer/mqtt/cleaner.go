@@ -22,9 +22,8 @@ import (
 const (
 	tickInterval  = 5 * time.Second
 	retryInterval = time.Second // replaces tickInterval once after the log has a new leader
-	// repeatWindow is how long a client may need to reconnect and repeat a PUBREL whose PUBCOMP it missed. The log
-	// recognises the duplicate by its message ID, but forgets that ID when the message is purged.
-	repeatWindow = time.Minute
+	// The log recognises a repeated PUBREL by the message's ID, but forgets that ID when the message is purged.
+	repeatWindow = mqttstore.RepeatWindow
 )
 
 // cleaner does an account's periodic work: it ticks the connections, and purges messages that no session needs.
@@ -74,7 +73,7 @@ func (cl *cleaner) run(ctx context.Context) {
 	defer tick.Stop()
 	var (
 		purged, offered uint64 // all sessions have been offered what the log had at the previous tick
-		gaps            uint64
+		gaps, swept     uint64
 		leader          string
 		delay           purgeDelay
 	)
@@ -116,6 +115,7 @@ func (cl *cleaner) run(ctx context.Context) {
 		if !purges {
 			continue
 		}
+		swept = a.store.SweepHeld(ctx, swept, func(key string) bool { return a.hasSession(ctx, key) })
 		needed = delay.advance(time.Now(), cl.groupFloor(ctx, needed), cl.mayRepeatQoS2(ctx))
 		if needed > purged+1 && info.State.Msgs > 0 {
 			if _, err := a.store.Request(ctx, a.store.API+"STREAM.PURGE."+mqttstore.MessagesStream, fmt.Appendf(nil, `{"seq":%d}`, needed)); err == nil {

@@ -92,3 +92,55 @@ func loseServer(t *testing.T, crash func(*simnet.Host)) {
 	}
 	receive(t, connect(2, "lamp", 1), "on")
 }
+
+// simulated is a cluster of three servers on a simulated network. It only works in a synctest bubble.
+type simulated struct {
+	t       *testing.T
+	network simnet.Network
+	servers []*simnet.Host
+	clients *simnet.Host
+}
+
+func simulate(t *testing.T) *simulated {
+	c := &simulated{t: t}
+	for number := range byte(3) {
+		c.servers = append(c.servers, startSimulated(t, &c.network, number+1))
+	}
+	c.clients = c.network.Host(netip.MustParseAddr("127.0.0.9"))
+	time.Sleep(10 * time.Second)
+	return c
+}
+
+// connect sends a CONNECT with parts to the server with a number, and expects that it is accepted.
+func (c *simulated) connect(number int, parts ...any) *testkit.MQTT {
+	c.t.Helper()
+	m := testkit.MQTTOn(c.t, testkit.Must[net.Conn](c.t)(c.clients.Dial(c.t.Context(), fmt.Sprintf("127.0.0.%d:1883", number))))
+	m.Send(0x10, parts...)
+	if got := m.Read(); got[0] != 0x20 || got[3] != 0 {
+		c.t.Fatalf("the answer to CONNECT is % x", got)
+	}
+	return m
+}
+
+// TestUnreleasedOfExpiredSession: an unreleased QoS 2 message lasts as long as its session, and not much longer.
+func TestUnreleasedOfExpiredSession(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := simulate(t)
+		connect := func(id string, expiry int) *testkit.MQTT {
+			return c.connect(1, "MQTT", 5, keepSession, 0, 0, properties(0x11, 0, 0, expiry, 1), id)
+		}
+		for id, expiry := range map[string]int{"brief": 0, "lasting": 255} {
+			m := connect(id, expiry)
+			m.Send(0x34, "lamp", 0, 1, 0, []byte("on"))
+			m.Want(0x50, 0, 1)
+			m.Close()
+		}
+		time.Sleep(12 * time.Minute)
+		brief, lasting := connect("brief", 0), connect("lasting", 255)
+		brief.Send(0x62, 0, 1)
+		brief.Want(0x70, 0, 1, 0x92)
+		lasting.Send(0x62, 0, 1)
+		lasting.Want(0x70, 0, 1)
+	})
+}

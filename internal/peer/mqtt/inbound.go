@@ -2,16 +2,14 @@ package mqtt
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"strconv"
-	"time"
 
 	"dunlin/internal/base/task"
 	"dunlin/internal/core/mqttsession"
 	"dunlin/internal/engine/mqttstore"
-	"dunlin/internal/proto/jsapi"
 	"dunlin/internal/proto/mqttwire"
-	"dunlin/internal/proto/wire"
 )
 
 var errTooManyPending = &mqttwire.Error{Code: mqttwire.CodeReceiveMaxExceeded, Text: "more messages wait for their acknowledgement than there are packet ids"}
@@ -67,22 +65,19 @@ func (a *acker) handleStored(kind byte, id uint16, ack []byte) (over bool) {
 			h.Seq = mqttstore.LeadingNumber(seq)
 		}
 	}
-	if code != mqttwire.CodeSuccess && c.version != mqttwire.V5 { // MQTT 3.1.1 has no negative acknowledgement
+	// MQTT 3.1.1 has no negative acknowledgement, and after PUBREC the server may not refuse a message any more.
+	if code != mqttwire.CodeSuccess && (c.version != mqttwire.V5 || t == mqttwire.Pubcomp) {
 		a.lost = true
 		return false
 	}
 	return a.resolveStore(t, id, code)
 }
 
-// Header fields of a QoS 2 message in the stream of sessions.
-const (
-	topicField  = "Nmqtt-Topic"
-	retainField = "Nmqtt-Retain"
-	doneField   = "Nmqtt-Done" // the digest that replaces a released message
-)
-
 // qos2Receiver receives QoS 2 messages. It stores each in the stream of sessions before PUBREC, and publishes it at
 // PUBREL. The lock guards its cache.
+//
+// A PUBLISH whose packet ID is not in the cache replaces whatever the stream has for that ID, even if it is marked as a
+// duplicate and has the same content. The stream's copy has either not been released, or belongs to a finished exchange.
 type qos2Receiver struct {
 	conn *conn
 	mqttsession.Unreleased
@@ -90,11 +85,6 @@ type qos2Receiver struct {
 
 func (r *qos2Receiver) handlePublish(m *mqttwire.Message) error {
 	c := r.conn
-	if m.Dup {
-		if known, err := r.answerRepeat(m); known || err != nil {
-			return err
-		}
-	}
 	var room [topicBufferMax]byte
 	subj, err := checkTopics(room[:0], m)
 	if err != nil {
@@ -120,33 +110,9 @@ func (r *qos2Receiver) handlePublish(m *mqttwire.Message) error {
 			QoS: 2, ID: m.ID, Retain: m.Retain,
 		}})
 	}
-	// The subject names the session, so the topic is stored as one more property.
-	topic := mqttwire.Property{ID: mqttwire.UserProperty, Data: []byte(topicField), Value: m.Topic}
-	props := mqttwire.AppendProperty(bytes.Clone(m.Props), &topic)
-	if m.Retain {
-		props = mqttwire.AppendProperty(props, &mqttwire.Property{ID: mqttwire.UserProperty, Data: []byte(retainField)})
-	}
 	key := strconv.AppendUint([]byte(c.session.key+"."), uint64(m.ID), 10)
-	c.publisher.forwardToStream(mqttstore.QoS2Prefix, key, kindQoS2Held, uint64(m.ID), mqttwire.AppendHeader(nil, 2, props), m.Payload)
+	c.publisher.forwardToStream(mqttstore.QoS2Prefix, key, kindQoS2Held, uint64(m.ID), mqttstore.HeldHeader(m), m.Payload)
 	return nil
-}
-
-// answerRepeat acknowledges m and returns true if it was already stored before a crash. Some clients publish a message
-// again even after they have released it.
-func (r *qos2Receiver) answerRepeat(m *mqttwire.Message) (bool, error) {
-	r.conn.queue.Lock()
-	cached := r.Get(m.ID) != nil
-	r.conn.queue.Unlock()
-	if cached {
-		return false, nil
-	}
-	h, err := r.loadMessage(m.ID)
-	if h == nil || !h.Matches(m) {
-		return false, err
-	}
-	r.cacheMessage(h)
-	r.conn.acker.acknowledgeNow(mqttwire.Pubrec, m.ID, mqttwire.CodeSuccess)
-	return true, nil
 }
 
 // expect prepares the PUBREC for a message, and sends it if the message is stored already. ok is false if too many are
@@ -179,20 +145,17 @@ func (r *qos2Receiver) handlePubrel(id uint16) (err error) {
 		}
 		r.cacheMessage(h)
 	}
-	if h.Digest != "" {
+	if h.Done {
 		c.acker.acknowledgeNow(mqttwire.Pubcomp, id, mqttwire.CodeSuccess)
 		return nil
 	}
 	return c.publisher.publishAndStore(&h.Message, mqttwire.Pubcomp, kindQoS2Stored, fmt.Appendf(nil, "q2-%d", h.Seq))
 }
 
-// completeExchange drops a message at PUBCOMP, and on success replaces its stored copy by its digest. The caller holds
-// the lock.
+// completeExchange drops a message at PUBCOMP, and on success its stored copy too. The caller holds the lock.
 func (r *qos2Receiver) completeExchange(ack mqttsession.Ack) {
-	if h := r.Remove(ack.ID); ack.Code == mqttwire.CodeSuccess && h.Stored() && h.Digest == "" {
-		header := fmt.Appendf(nil, "NATS/1.0\r\n%s:%d\r\n%s:%ds\r\n%s:%s\r\n\r\n",
-			jsapi.HdrExpectedSubjSeq, h.Seq, jsapi.HdrTTL, mqttstore.DuplicateWindow/time.Second, doneField, mqttsession.Digest(&h.Message))
-		r.conn.acct.client.Publish(r.subjectOf(ack.ID), "", header, nil)
+	if h := r.Remove(ack.ID); ack.Code == mqttwire.CodeSuccess && h.Stored() && !h.Done {
+		r.conn.acct.store.DropHeld(r.subjectOf(ack.ID), h.Seq)
 	}
 }
 
@@ -208,34 +171,28 @@ func (r *qos2Receiver) subjectOf(id uint16) string {
 
 // loadMessage reads the message with a packet ID from the stream of sessions. It returns nil if there is none.
 func (r *qos2Receiver) loadMessage(id uint16) (*mqttsession.Held, error) {
-	resp, err := r.conn.acct.store.ReadSession(r.conn.client.Context(), r.subjectOf(id))
+	h, err := r.conn.acct.store.ReadHeld(r.conn.client.Context(), r.subjectOf(id))
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", errUnavailable, err)
 	}
-	if mqttstore.IsStatus(resp.Header) || len(resp.Header) == 0 {
-		return nil, nil
-	}
-	h := &mqttsession.Held{Seq: mqttstore.SeqOf(resp.Header), Digest: string(wire.Field(resp.Header, doneField))}
-	m := &h.Message
-	m.ID, m.QoS = id, 2
-	if h.Digest != "" {
-		return h, nil
-	}
-	m.Payload = resp.Body
-	props, _ := mqttwire.AppendProperties(nil, resp.Header, 0)
-	list := mqttwire.Properties(props)
-	for p := (mqttwire.Property{}); list.Next(&p); {
-		switch {
-		case p.ID == mqttwire.UserProperty && string(p.Data) == topicField:
-			m.Topic = bytes.Clone(p.Value)
-		case p.ID == mqttwire.UserProperty && string(p.Data) == retainField:
-			m.Retain = true
-		default:
-			m.Props = mqttwire.AppendProperty(m.Props, &p)
-		}
-	}
-	if len(m.Topic) == 0 {
-		return nil, fmt.Errorf("the message with packet id %d is stored without its topic", id)
+	if h != nil {
+		h.Message.ID = id
 	}
 	return h, nil
+}
+
+// dropUnreleased removes the QoS 2 messages of a session that has ended. After an error, the cleaner finds them.
+func (a *accountState) dropUnreleased(ctx context.Context, key string) {
+	if err := a.store.DropSessionHeld(ctx, key); err != nil {
+		a.service.log.Debug("MQTT: the unreleased messages of an ended session are removed later: " + err.Error())
+	}
+}
+
+// hasSession reports whether a session exists, or may exist.
+func (a *accountState) hasSession(ctx context.Context, key string) bool {
+	if a.isConnected(key) || a.isOffline(key) {
+		return true
+	}
+	r, err := a.findRecord(ctx, key)
+	return r != nil || err != nil
 }

@@ -13,10 +13,8 @@ import (
 	"dunlin/internal/proto/wire"
 )
 
-const (
-	loadBatch = 1000 // sessions that are read at a time
-	searchMax = 5000 // sessions for which the log is searched in one tick
-)
+// searchMax limits the sessions for which the log is searched in one tick.
+const searchMax = 5000
 
 // offlineSession is a persistent session whose client is not connected. It subscribes to the client's filters, so that
 // publishers know that they have to store their messages.
@@ -164,18 +162,10 @@ func (a *accountState) isOffline(key string) bool {
 // readRecords calls visit with what ParseRecord returns for each stored session, and then announces any new interest.
 func (a *accountState) readRecords(ctx context.Context, visit func(key string, r *mqttsession.Record, err error)) error {
 	defer a.account.Tell(false)
-	q := mqttstore.BatchRequest{Seq: 1, Subjects: []string{mqttstore.SessionPrefix + ">"}, Batch: loadBatch, MaxBytes: mqttstore.ReadBytesMax}
-	for {
-		list, err := a.store.ReadBatch(ctx, mqttstore.SessionsStream, &q)
-		if err != nil || len(list) == 0 {
-			return err
-		}
-		for _, resp := range list {
-			r, err := mqttsession.ParseRecord(resp.Body)
-			visit(string(mqttstore.StoredSubject(resp.Header, mqttstore.SessionPrefix)), r, err)
-			q.Seq = mqttstore.SeqOf(resp.Header) + 1
-		}
-	}
+	return a.store.ReadAll(ctx, mqttstore.SessionsStream, mqttstore.SessionPrefix+">", func(resp mqttstore.Response) {
+		r, err := mqttsession.ParseRecord(resp.Body)
+		visit(string(mqttstore.StoredSubject(resp.Header, mqttstore.SessionPrefix)), r, err)
+	})
 }
 
 // markUnsearched has the log searched again for the offline sessions, which may have missed a live message.

@@ -79,6 +79,9 @@ func (s *session) loadRecord(ctx context.Context, clean bool) (*mqttsession.Reco
 	if clean {
 		if r != nil {
 			r, err = nil, c.acct.store.StoreMessage(ctx, mqttstore.SessionPrefix+s.key, mqttstore.TTLHeader(1), nil)
+			if err == nil {
+				c.acct.dropUnreleased(ctx, s.key)
+			}
 		}
 		c.acct.removeOffline(s.key)
 	}
@@ -212,11 +215,13 @@ func (s *session) end() {
 	owned, naks := c.groups.Disconnect(s.persistent)
 	c.acct.notifyConsumers(ackNak, naks...)
 	ended := s.recorded && !s.persistent // the client asked for that in its CONNECT or DISCONNECT
-	acks := c.groups.Acks
+	acks, holds := c.groups.Acks, !c.qos2.Empty()
 	c.groups.Acks = nil // the response to an earlier save must not send them; they belong to the final record
 	c.queue.Unlock()
 	if ended {
 		s.delete(s.key, acks)
+	} else if holds && !s.persistent {
+		c.acct.dropUnreleased(c.client.Context(), s.key)
 	}
 	if !s.persistent || c.version == 0 {
 		return
@@ -241,5 +246,7 @@ func (s *session) end() {
 func (s *session) delete(key string, acks []string) {
 	if err := s.conn.acct.storeFinal(key, &finalRecord{header: mqttstore.TTLHeader(1), acks: acks}); err != nil {
 		s.conn.logError("MQTT client %q: its session has ended and is not removed yet; trying again: %v", err)
+		return
 	}
+	s.conn.acct.dropUnreleased(s.conn.client.Context(), key)
 }
