@@ -34,6 +34,7 @@ type Filter struct {
 	ID                uint32 `json:"id,omitempty"`
 	NoLocal           bool   `json:"no_local,omitempty"`
 	RetainAsPublished bool   `json:"retain_as_published,omitempty"`
+	Since             uint64 `json:"since,omitempty"` // messages up to here are older than the filter; older servers ignore it
 }
 
 // Key returns the name of a client's session. The same client ID has a separate session for each user.

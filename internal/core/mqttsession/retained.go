@@ -71,7 +71,6 @@ func (p *Replay) Finished() bool { return p.exhausted && len(p.Flights) == 0 }
 
 // StartRead reports whether the caller must request a batch for a client that accepts free more messages.
 func (p *Replay) StartRead(free int) bool {
-	p.window = p.open + free
 	if free <= 0 || p.reading || p.exhausted {
 		return false
 	}
@@ -88,8 +87,10 @@ func (p *Replay) AdmitRead(seq uint64) bool {
 	return !p.exhausted
 }
 
-// Offer is Cursor.Offer for a message that AdmitRead has accepted.
-func (p *Replay) Offer(seq uint64) Verdict {
+// Offer is Cursor.Offer for a message that AdmitRead has accepted. The client accepts free more messages, which may
+// be fewer than when the batch was requested.
+func (p *Replay) Offer(seq uint64, free int) Verdict {
+	p.window = p.open + free
 	verdict := p.Cursor.Offer(seq)
 	p.deferred = verdict == Wait
 	p.sent = p.sent || verdict == Send || verdict == Resend

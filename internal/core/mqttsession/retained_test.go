@@ -17,3 +17,14 @@ func TestReplaysDoNotPileUp(t *testing.T) {
 		t.Errorf("%d replays, up to %v", len(r.Replays), got)
 	}
 }
+
+// TestReplayKeepsToWindow: other messages may take the client's room while a batch is being read.
+func TestReplayKeepsToWindow(t *testing.T) {
+	var r Retained
+	p := &Replay{Filter: "a", UpTo: 9}
+	r.Enqueue([]*Replay{p}, 2, nil)
+	p.StartRead(2)
+	if got := p.Offer(1, 0); got != Wait {
+		t.Errorf("the verdict is %d", got)
+	}
+}

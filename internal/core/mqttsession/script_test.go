@@ -41,6 +41,7 @@ func TestScripts(t *testing.T) {
 }
 
 type script struct {
+	window     int // of the replay
 	backlog    Backlog
 	retained   Retained
 	scan       Scan
@@ -159,12 +160,13 @@ func (s *script) callReplay(c call) string {
 	case "pop":
 		return either(r.Pop(), "store the session, ", "nothing to store, ") + s.showReplays()
 	case "start": // FREE
+		s.window = p.Open() + c.number(1)
 		return either(p.StartRead(c.number(1)), fmt.Sprint("read from ", p.Next()), "no read")
 	case "read": // SEQ
 		if !p.AdmitRead(c.seq(1)) {
 			return "not admitted"
 		}
-		return showVerdict(&p.Cursor, c.seq(1), p.Offer(c.seq(1)))
+		return showVerdict(&p.Cursor, c.seq(1), p.Offer(c.seq(1), s.window-p.Open()))
 	case "end": // [more]
 		p.EndRead(c.has("more"))
 		return either(p.Finished(), "finished", "unfinished")

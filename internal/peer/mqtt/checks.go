@@ -36,7 +36,7 @@ func appendSubject(dst, topic []byte) ([]byte, error) {
 
 // checkSize refuses a message that is larger than limit as a NATS message.
 func checkSize(m *mqttwire.Message, limit int) error {
-	if len(m.Payload)+headRoom+propertyRoom*len(m.Props) > limit && len(m.Payload)+len(headerOf(m)) > limit {
+	if len(m.Payload)+headRoom+propertyRoom*len(m.Props) > limit && len(m.Payload)+len(m.Header()) > limit {
 		return errTooLarge
 	}
 	return nil

@@ -35,12 +35,13 @@ type conn struct {
 	acked bool // the client has acknowledged a message in this batch; only the reader uses it
 
 	// Set by CONNECT.
-	version  byte
-	id, user string // as the client gives them; session.owner is who it has proved to be
-	will     *mqttwire.Message
-	window   int           // how many unacknowledged messages the client accepts
-	acct     *accountState // nil if the account has no streams, which leaves only QoS 0
-	cid      string        // the connection's number
+	version     byte
+	v31, bridge bool   // see mqttwire.Hello
+	id, user    string // as the client gives them; session.owner is who it has proved to be
+	will        *mqttwire.Message
+	window      int           // how many unacknowledged messages the client accepts
+	acct        *accountState // nil if the account has no streams, which leaves only QoS 0
+	cid         string        // the connection's number
 
 	session session
 	// Messages from the client.
@@ -129,6 +130,9 @@ func (c *conn) handlePacket(p mqttwire.Packet) error {
 	}
 	if c.version == 0 {
 		return c.handleConnect(p)
+	}
+	if c.v31 {
+		p.ClearDup()
 	}
 	switch p.Type {
 	case mqttwire.Publish:

@@ -226,21 +226,21 @@ func TestMQTTRefusals(t *testing.T) {
 	s := testkit.StartMQTT(t, func(o *server.Options) { o.MaxPayload = 1000 })
 	connect := testkit.Packet(0x10, "MQTT", 4, 2, 0, 60, "c1")
 	for name, c := range map[string]struct{ sends, gets string }{
-		"level 3":                   {"\x10\x10\x00\x06MQIsdp\x03\x02\x00<\x00\x02c1", ""},
-		"version 6":                 {"\x10\x0e\x00\x04MQTT\x06\x02\x00<\x00\x02c1", "\x20\x02\x00\x01"},
-		"no id, persistent session": {"\x10\x0c\x00\x04MQTT\x04\x00\x00<\x00\x00", "\x20\x02\x00\x02"},
-		"PUBLISH first":             {"\x30\x04\x00\x01xx", ""},
-		"NATS":                      {"CONNECT {}\r\n", ""},
-		"five bytes of length":      {"\x10\xff\xff\xff\xff\xff\x01", ""},
-		"CONNECT of 1 MB":           {"\x10\x80\x80\x40", ""},
-		"second CONNECT":            {string(connect) + string(connect), "\x20\x02\x00\x00"},
-		"type 0":                    {string(connect) + "\x00\x00", "\x20\x02\x00\x00"},
-		"AUTH":                      {string(connect) + "\xf0\x00", "\x20\x02\x00\x00"},
-		"CONNACK":                   {string(connect) + "\x20\x02\x00\x00", "\x20\x02\x00\x00"},
-		"wildcard in a topic":       {string(connect) + "\x30\x06\x00\x03a/+x", "\x20\x02\x00\x00"},
-		"line break in a topic":     {string(connect) + "\x30\x06\x00\x03a\r\nx", "\x20\x02\x00\x00"},
-		"too large":                 {string(connect) + string(testkit.Packet(0x30, "a", make([]byte, 1001))), "\x20\x02\x00\x00"},
-		"endless":                   {string(connect) + "\x30\xff\xff\xff\x7f", "\x20\x02\x00\x00"},
+		"level 4 with the name of 3.1": {"\x10\x10\x00\x06MQIsdp\x04\x02\x00<\x00\x02c1", "\x20\x02\x00\x01"},
+		"version 6":                    {"\x10\x0e\x00\x04MQTT\x06\x02\x00<\x00\x02c1", "\x20\x02\x00\x01"},
+		"no id, persistent session":    {"\x10\x0c\x00\x04MQTT\x04\x00\x00<\x00\x00", "\x20\x02\x00\x02"},
+		"PUBLISH first":                {"\x30\x04\x00\x01xx", ""},
+		"NATS":                         {"CONNECT {}\r\n", ""},
+		"five bytes of length":         {"\x10\xff\xff\xff\xff\xff\x01", ""},
+		"CONNECT of 1 MB":              {"\x10\x80\x80\x40", ""},
+		"second CONNECT":               {string(connect) + string(connect), "\x20\x02\x00\x00"},
+		"type 0":                       {string(connect) + "\x00\x00", "\x20\x02\x00\x00"},
+		"AUTH":                         {string(connect) + "\xf0\x00", "\x20\x02\x00\x00"},
+		"CONNACK":                      {string(connect) + "\x20\x02\x00\x00", "\x20\x02\x00\x00"},
+		"wildcard in a topic":          {string(connect) + "\x30\x06\x00\x03a/+x", "\x20\x02\x00\x00"},
+		"line break in a topic":        {string(connect) + "\x30\x06\x00\x03a\r\nx", "\x20\x02\x00\x00"},
+		"too large":                    {string(connect) + string(testkit.Packet(0x30, "a", make([]byte, 1001))), "\x20\x02\x00\x00"},
+		"endless":                      {string(connect) + "\x30\xff\xff\xff\x7f", "\x20\x02\x00\x00"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			m := testkit.OpenMQTT(t, s.MQTTAddr())

@@ -24,8 +24,19 @@ var (
 // windowMax limits the unacknowledged messages to a client, whatever its receive maximum.
 const windowMax = 1024
 
-// versions has the names of protocol versions for monitoring.
-var versions = map[byte]string{mqttwire.V311: "3.1.1", mqttwire.V5: "5"}
+// receiveMax is announced to MQTT 5 clients as the limit of their unacknowledged messages. More would not make them faster.
+const receiveMax = 1024
+
+// versionOf returns the name of the client's protocol version, for monitoring.
+func versionOf(h *mqttwire.Hello) string {
+	switch {
+	case h.V31:
+		return "3.1"
+	case h.Version == mqttwire.V5:
+		return "5"
+	}
+	return "3.1.1"
+}
 
 // handleConnect handles the first packet.
 func (c *conn) handleConnect(p mqttwire.Packet) error {
@@ -38,7 +49,7 @@ func (c *conn) handleConnect(p mqttwire.Packet) error {
 	if err != nil {
 		return err
 	}
-	c.id, c.user = string(h.ClientID), string(h.User)
+	c.id, c.user, c.v31, c.bridge = string(h.ClientID), string(h.User), h.V31, h.Bridge
 	if err := checkConnect(&h); err != nil {
 		return err
 	}
@@ -47,7 +58,7 @@ func (c *conn) handleConnect(p mqttwire.Packet) error {
 	}
 	password := string(h.Password) // also carries a token or JWT, as in nats-server
 	if !c.client.Login(&wire.Connect{
-		Echo: true, Headers: true, Protocol: 1, Lang: "mqtt", Version: versions[h.Version], Name: c.id,
+		Echo: true, Headers: true, Protocol: 1, Lang: "mqtt", Version: versionOf(&h), Name: c.id,
 		User: c.user, Pass: password, Token: password, JWT: password,
 	}) {
 		return nil
@@ -69,7 +80,8 @@ func (c *conn) handleConnect(p mqttwire.Packet) error {
 		c.version, c.publisher.payloadMax = h.Version, c.client.MaxPayload()
 	})
 	c.state.Or(connackSent)
-	c.client.Reply(mqttwire.AppendConnack(nil, h.Version, r != nil, mqttwire.CodeSuccess, c.connackProperties(&h)))
+	present := r != nil && !h.V31 // MQTT 3.1 has no such flag
+	c.client.Reply(mqttwire.AppendConnack(nil, h.Version, present, mqttwire.CodeSuccess, c.connackProperties(&h)))
 	if r != nil {
 		c.session.resume(r)
 	}
@@ -107,6 +119,7 @@ func (c *conn) connackProperties(h *mqttwire.Hello) (props []byte) {
 		props = mqttwire.AppendProperty(props, &mqttwire.Property{ID: mqttwire.MaxQoS, Num: 0})
 		props = mqttwire.AppendProperty(props, &mqttwire.Property{ID: mqttwire.RetainAvailable, Num: 0})
 	}
+	props = mqttwire.AppendProperty(props, &mqttwire.Property{ID: mqttwire.ReceiveMax, Num: receiveMax})
 	props = mqttwire.AppendProperty(props, &mqttwire.Property{ID: mqttwire.TopicAliasMax, Num: aliasMax})
 	packetMax := uint32(c.client.MaxPayload() + publishOverheadMax)
 	props = mqttwire.AppendProperty(props, &mqttwire.Property{ID: mqttwire.MaxPacketSize, Num: packetMax})

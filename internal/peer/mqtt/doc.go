@@ -1,4 +1,4 @@
-// Package mqtt serves MQTT 3.1.1 and 5, as a protocol of peer/client.
+// Package mqtt serves MQTT 3.1, 3.1.1 and 5, as a protocol of peer/client.
 //
 // QoS 1 and 2 messages, retained messages and persistent sessions are kept in streams of the account, which its
 // accountState talks to. The stream of messages, called the log, republishes what it stores. A client receives that

@@ -25,7 +25,7 @@ func TestPacketIDIsReused(t *testing.T) {
 	lamp.Want(0x90, 0, 1, 1)
 	for i, head := range []int{0x34, 0x3c, 0x3c} {
 		p := lasting(t, s, "switch", min(i, 1))
-		p.Send(head, "lamp", 0, 1, []byte("on"))
+		p.Send(head, "home/lamp", 0, 1, []byte("on"))
 		p.Want(0x50, 0, 1)
 		p.Send(0x62, 0, 1)
 		p.Want(0x70, 0, 1)
@@ -48,7 +48,7 @@ func TestReleaseIsNotRefused(t *testing.T) {
 	}
 	limit(1)
 	p, _ := login{}.connect5(t, s, "switch", 0)
-	p.Send(0x34, "lamp", 0, 1, 0, []byte("on"))
+	p.Send(0x34, "home/lamp", 0, 1, 0, []byte("on"))
 	p.Want(0x50, 0, 1)
 	p.Send(0x62, 0, 1)
 	p.Closed()
@@ -75,7 +75,7 @@ func TestUnreleasedEndWithSession(t *testing.T) {
 		p := testkit.OpenMQTT(t, s.MQTTAddr())
 		p.Send(0x10, "MQTT", 4, c.flags, 0, 0, name)
 		p.Want(0x20, 0, 0)
-		p.Send(0x34, "lamp", 0, 1, []byte("on"))
+		p.Send(0x34, "home/lamp", 0, 1, []byte("on"))
 		p.Want(0x50, 0, 1)
 		hangUp(t, p)
 		c.end()

@@ -37,7 +37,7 @@ func (c *conn) Append(m *wire.Msg, s *sublist.Sub, own bool) (taken, full, over 
 // AppendRun implements client.Protocol. It only handles MQTT 3.1.1, whose messages have no properties.
 func (c *conn) AppendRun(run []wire.Msg, s *sublist.Sub, own bool) (taken int, ok bool) {
 	sub, fromLog := c.subs.findSid(s.Sid())
-	if sub == nil || fromLog || sub.leadingWildcard || own && sub.NoLocal || byte(c.state.Load()) != mqttwire.V311 {
+	if sub == nil || fromLog || sub.leadingWildcard || own && sub.NoLocal || sub.RetainAsPublished || byte(c.state.Load()) != mqttwire.V311 {
 		return 0, false
 	}
 	return c.writer.writeRun(run, sub)
@@ -60,14 +60,11 @@ func (l *logReader) admitLive(seq uint64) bool {
 // closeGaps reads the log if live messages may have been lost. The next one would move the cursor past them.
 func (l *logReader) closeGaps() {
 	c := l.conn
-	if gaps := c.acct.possibleGaps(); gaps != l.gaps && l.hasPosition() && c.subs.logged > 0 {
+	if gaps := c.acct.possibleGaps(); gaps != l.gaps && c.subs.logged > 0 {
 		l.gaps, l.Behind = gaps, true
 		l.readBatch()
 	}
 }
-
-// hasPosition reports whether the cursor knows where the client's messages begin, even before it has received one.
-func (l *logReader) hasPosition() bool { return l.conn.session.persistent || l.conn.acct.clustered() }
 
 // tick repeats a read that has made no progress, or that went to a former leader.
 func (l *logReader) tick(newLeader bool) {
@@ -83,8 +80,9 @@ func (l *logReader) offerMessage(m *wire.Msg, seq uint64, plain []byte, sub *sub
 	if seq == 0 {
 		return false, false, false
 	}
-	if c.subs.logged > 1 || sub == nil {
-		if sub = c.subs.bestMatch(plain, seq); sub == nil {
+	var ids []uint32
+	if c.subs.logged > 1 || sub == nil || sub.NoLocal {
+		if sub, ids = c.subs.bestMatch(m.Body[:m.Header], plain, seq, nil); sub == nil {
 			l.Skip(seq)
 			return false, false, false
 		}
@@ -95,7 +93,7 @@ func (l *logReader) offerMessage(m *wire.Msg, seq uint64, plain []byte, sub *sub
 	}
 	out := mqttwire.Message{QoS: sub.logQoS(m), ID: l.PacketID(seq), Dup: verdict == mqttsession.Resend}
 	if c.client.MayReceive(plain) { // a reload may have changed the permissions
-		taken, full, over = c.writer.writeMessage(m, plain, sub, &out)
+		taken, full, over = c.writer.writeWith(extras{ids: ids}, m, plain, sub, &out)
 	}
 	if !taken { // it can never be sent to this client
 		l.Acknowledge(out.ID, mqttsession.Done)
@@ -152,9 +150,6 @@ func (l *logReader) catchUp() {
 // without the lock.
 func (l *logReader) skipExisting() (last uint64) {
 	c := l.conn
-	if !l.hasPosition() || c.session.resuming {
-		return 0 // the client does not read older messages, or the subscription is not new
-	}
 	last, err := c.acct.store.LastSeq(c.client.Context(), mqttstore.MessagesStream)
 	if err != nil {
 		c.logError("MQTT client %q may get older messages: %v", err)

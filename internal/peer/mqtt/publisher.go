@@ -28,7 +28,7 @@ const (
 	aliasMax       = 64       // topic aliases in each direction
 	correlationMax = 256      // bytes of correlation data in a reply subject
 	scratchMin     = 16 << 10 // enough for as many small messages as are delivered together
-	headRoom       = 64       // for the header and sizes of a message without properties
+	headRoom       = 80       // for the header and sizes of a message without properties
 	forwardRoom    = 160      // for what forwardToStream adds
 	propertyRoom   = 16       // header bytes per byte of properties, in the worst case of the shortest property
 )
@@ -149,9 +149,9 @@ func (p *publisher) publishMessage(m *mqttwire.Message) (mapped []byte, allowed 
 		reply = p.scratch[from:]
 	}
 	header := mqttwire.PlainHeader(m.QoS)
-	if len(m.Props) > 0 {
+	if len(m.Props) > 0 || m.Retain {
 		from := len(p.scratch)
-		p.scratch = mqttwire.AppendHeader(p.scratch, m.QoS, m.Props)
+		p.scratch = mqttwire.AppendMessageHeader(p.scratch, m)
 		header = p.scratch[from:]
 	}
 	var out wire.Msg
@@ -214,11 +214,7 @@ func (p *publisher) publishAndStore(m *mqttwire.Message, ack mqttwire.Type, kind
 		p.storeRetained(m, subj)
 	}
 	if wanted {
-		header := headerOf(m)
-		if msgID != nil {
-			header = appendField(slices.Clone(header), jsapi.HdrMsgID, msgID)
-		}
-		p.forwardToStream(mqttstore.LogPrefix, subj, kind, uint64(m.ID), header, m.Payload)
+		p.forwardToStream(mqttstore.LogPrefix, subj, kind, uint64(m.ID), p.logHeader(m, msgID), m.Payload)
 	}
 	return nil
 }
@@ -293,12 +289,16 @@ func (p *publisher) flushCounts() {
 	p.received = [3]uint32{}
 }
 
-// headerOf returns the NATS header of m. The caller must not modify it.
-func headerOf(m *mqttwire.Message) []byte {
-	if len(m.Props) == 0 {
-		return mqttwire.PlainHeader(m.QoS)
+// logHeader returns the header with which m is stored in the log. msgID may be nil.
+func (p *publisher) logHeader(m *mqttwire.Message, msgID []byte) []byte {
+	c, header := p.conn, m.Header()
+	if msgID != nil {
+		header = appendField(slices.Clone(header), jsapi.HdrMsgID, msgID)
 	}
-	return mqttwire.AppendHeader(nil, m.QoS, m.Props)
+	if c.subs.noLocal > 0 {
+		header = appendField(slices.Clone(header), mqttwire.FieldOrigin, []byte(c.session.key))
+	}
+	return header
 }
 
 // retainedHeader returns the NATS header of m as a retained message, with a TTL if it expires.
@@ -307,7 +307,7 @@ func retainedHeader(m *mqttwire.Message) []byte {
 	if len(m.Payload) == 0 {
 		expiry.Num = 1
 	} else if !expires {
-		return headerOf(m)
+		return m.Header()
 	}
 	var room [16]byte
 	ttl := append(strconv.AppendUint(room[:0], uint64(max(expiry.Num, 1)), 10), 's')

@@ -111,7 +111,7 @@ func (r *retainedReader) offerMessage(p *mqttsession.Replay, s *subscription, m 
 	if !ok || out.QoS == 0 {
 		p.Skip(seq)
 	} else {
-		verdict := p.Offer(seq)
+		verdict := p.Offer(seq, r.conn.freeWindow())
 		out.ID, out.Dup = p.PacketID(seq), verdict == mqttsession.Resend
 		ok = verdict == mqttsession.Send || out.Dup
 	}

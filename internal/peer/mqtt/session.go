@@ -111,7 +111,7 @@ func (s *session) resume(r *mqttsession.Record) {
 	for _, f := range r.Filters {
 		code := c.subs.addFilter(&mqttwire.Filter{
 			Text: []byte(f.Text), QoS: f.QoS, NoLocal: f.NoLocal, RetainAsPublished: f.RetainAsPublished, RetainHandling: 2,
-		}, f.ID)
+		}, f.ID, f.Since)
 		if code >= mqttwire.CodeUnspecified {
 			c.logError("MQTT client %q resumes its session without the filter %.200q, which is refused now with code %d", f.Text, code)
 		}
@@ -136,9 +136,11 @@ func (s *session) snapshot(owned []mqttsession.OwnedFlight) *mqttsession.Record 
 		Floor: c.log.Floor, Flights: c.log.Flights, Own: owned, Retained: c.retained.Replays,
 	}
 	for sub := range c.subs.all {
-		r.Filters = append(r.Filters, mqttsession.Filter{
-			Text: string(sub.Text), QoS: sub.QoS, ID: sub.id, NoLocal: sub.NoLocal, RetainAsPublished: sub.RetainAsPublished,
-		})
+		f := mqttsession.Filter{Text: string(sub.Text), QoS: sub.QoS, ID: sub.id, NoLocal: sub.NoLocal, RetainAsPublished: sub.RetainAsPublished}
+		if sub.since > r.Floor {
+			f.Since = sub.since
+		}
+		r.Filters = append(r.Filters, f)
 	}
 	return r
 }

@@ -145,7 +145,7 @@ func (g *sharedGroups) deliverMessage(m *wire.Msg, sub *subscription) (over bool
 	}
 	m.Reply = nil
 	out := mqttwire.Message{QoS: sub.logQoS(m), ID: g.NextID()}
-	sent, _, over := c.writer.writeMessage(m, plain, sub, &out)
+	sent, _, over := c.writer.writeWith(extras{storedAt: address.Time}, m, plain, sub, &out)
 	if sent {
 		g.Add(out.ID, &mqttsession.Delivery{Ack: ack, Seq: address.StreamSeq, QoS: out.QoS})
 	} else { // it can never be sent to this client

@@ -95,11 +95,12 @@ func parseFilter(text []byte) (s subscription, code byte) {
 	return s, code
 }
 
-// subscriptions is a client's table of filters. Only the reader changes it, and holds the lock for list and logged.
+// subscriptions is a client's table of filters. Only the reader changes it, and holds the lock for list and its counts.
 type subscriptions struct {
 	conn    *conn
 	list    []*subscription // nil at free indexes
 	logged  int             // how many read the log
+	noLocal int             // how many have the option "no local"
 	indexes map[string]int  // by filter
 	free    []int
 	codes   []byte // buffer for SUBACK and UNSUBACK
@@ -140,14 +141,22 @@ func (t *subscriptions) findSid(sid string) (sub *subscription, fromLog bool) {
 	return t.list[at], fromLog
 }
 
-// bestMatch returns the subscription with the highest QoS that wants a message of the log, or nil.
-func (t *subscriptions) bestMatch(plain []byte, seq uint64) (best *subscription) {
+// bestMatch returns the subscription with the highest QoS that wants a message of the log, or nil. The client gets the
+// message once, so the identifiers of all other subscriptions that want it are appended to ids.
+func (t *subscriptions) bestMatch(header, plain []byte, seq uint64, ids []uint32) (best *subscription, others []uint32) {
+	own := t.noLocal > 0 && string(wire.Field(header, mqttwire.FieldOrigin)) == t.conn.session.key
 	for _, s := range t.list {
-		if s.readsLog() && seq > s.since && (best == nil || s.QoS > best.QoS) && !s.hides(plain) && s.matches(plain) {
-			best = s
+		if !s.readsLog() || seq <= s.since || own && s.NoLocal || s.hides(plain) || !s.matches(plain) {
+			continue
+		}
+		if best == nil || s.QoS > best.QoS {
+			best, s = s, best
+		}
+		if s != nil && s.id != 0 {
+			ids = append(ids, s.id)
 		}
 	}
-	return best
+	return best, ids
 }
 
 func (t *subscriptions) handleSubscribe(p mqttwire.Packet) error {
@@ -160,7 +169,10 @@ func (t *subscriptions) handleSubscribe(p mqttwire.Packet) error {
 	var retained []int // indexes of the subscriptions that get retained messages
 	for f := (mqttwire.Filter{}); r.Next(&f); {
 		_, known := t.indexes[string(f.Text)]
-		code := t.addFilter(&f, r.SubscriptionID)
+		if c.bridge {
+			f.NoLocal, f.RetainAsPublished = !bytes.HasPrefix(f.Text, []byte("$share/")), true
+		}
+		code := t.addFilter(&f, r.SubscriptionID, 0)
 		t.codes = append(t.codes, code)
 		if code > 2 || c.acct == nil || f.RetainHandling == 2 || f.RetainHandling == 1 && known {
 			continue
@@ -184,14 +196,14 @@ func (t *subscriptions) handleSubscribe(p mqttwire.Packet) error {
 	return nil
 }
 
-// addFilter adds or replaces a subscription, and returns its code for the SUBACK.
-func (t *subscriptions) addFilter(f *mqttwire.Filter, id uint32) byte {
+// addFilter adds or replaces a subscription, and returns its code for the SUBACK. since is from the stored session.
+func (t *subscriptions) addFilter(f *mqttwire.Filter, id uint32, since uint64) byte {
 	c := t.conn
 	s, code := parseFilter(f.Text)
 	if code != mqttwire.CodeSuccess {
 		return code
 	}
-	s.Filter, s.id, s.user = *f, id, c.client.Identity()
+	s.Filter, s.id, s.since, s.user = *f, id, since, c.client.Identity()
 	s.Text = bytes.Clone(f.Text)
 	if c.acct == nil {
 		s.QoS = 0
@@ -200,13 +212,13 @@ func (t *subscriptions) addFilter(f *mqttwire.Filter, id uint32) byte {
 	hadQoS := known && t.list[at].QoS > 0
 	intact := known && t.list[at].user == s.user // otherwise a reload may have ended its NATS subscriptions
 	if known {
-		s.member = t.list[at].member
+		s.member, s.since = t.list[at].member, t.list[at].since
 	} else if n := len(t.free); n > 0 {
 		at, t.free = t.free[n-1], t.free[:n-1]
 	} else {
 		at = len(t.list)
 	}
-	if s.readsLog() && !hadQoS {
+	if s.readsLog() && !hadQoS && !c.session.resuming {
 		s.since = c.log.skipExisting()
 	}
 	t.setIndex(at, &s)
@@ -271,13 +283,19 @@ func (t *subscriptions) setIndex(at int, s *subscription) {
 	if at == len(t.list) {
 		t.list = append(t.list, nil)
 	}
-	if t.list[at].readsLog() {
-		t.logged--
-	}
-	if s.readsLog() {
-		t.logged++
-	}
+	t.count(t.list[at], -1)
+	t.count(s, 1)
 	t.list[at] = s
+}
+
+// count adds n to the counts that s, which may be nil, belongs to.
+func (t *subscriptions) count(s *subscription, n int) {
+	if s.readsLog() {
+		t.logged += n
+	}
+	if s != nil && s.NoLocal {
+		t.noLocal += n
+	}
 }
 
 func (t *subscriptions) handleUnsubscribe(p mqttwire.Packet) error {

@@ -57,7 +57,7 @@ func (c *conn) publishWill(w *mqttwire.Message) error {
 		c.publisher.storeRetained(w, subj)
 	}
 	if w.QoS > 0 && c.publisher.needsLog(subj) {
-		c.publisher.forwardToStream(mqttstore.LogPrefix, subj, kindRequest, 0, headerOf(w), w.Payload)
+		c.publisher.forwardToStream(mqttstore.LogPrefix, subj, kindRequest, 0, c.publisher.logHeader(w, nil), w.Payload)
 	}
 	return nil
 }
@@ -100,7 +100,7 @@ func (c *conn) publishDelayed(w *mqttwire.Message) error {
 			return errWillDenied
 		}
 	}
-	a, header := c.acct, headerOf(w)
+	a, header := c.acct, w.Header()
 	var m wire.Msg
 	m.Compose(nil, subj, reply, header, w.Payload)
 	pub := broker.New(a.account, rand.Uint64()) // the client's own belongs to its reader

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"dunlin/internal/core/sublist"
-	"dunlin/internal/proto/jsapi"
+	"dunlin/internal/engine/mqttstore"
 	"dunlin/internal/proto/mqttwire"
 	"dunlin/internal/proto/wire"
 )
@@ -23,8 +23,14 @@ type writer struct {
 	aliasMax     int               // how many topic aliases the client accepts
 	aliases      map[string]uint16 // the aliases that the client has been sent
 	topic, props []byte            // buffers for the current message
-	correlation  []byte            // of the current message, if it is a reply
 	counts       Counts
+}
+
+// extras is what a message's header and subscription do not tell about it.
+type extras struct {
+	ids         []uint32 // of further subscriptions that match
+	correlation []byte   // if it is a reply
+	storedAt    int64    // if it comes from a consumer, in nanoseconds since 1970
 }
 
 func (w *writer) writePacket(p []byte) (over bool) {
@@ -83,16 +89,25 @@ func (w *writer) topicOf(subj []byte) ([]byte, bool) {
 
 // writeMessage writes m for sub. plain is the subject that m was published to; out has the QoS, packet ID and flags.
 func (w *writer) writeMessage(m *wire.Msg, plain []byte, sub *subscription, out *mqttwire.Message) (taken, full, over bool) {
+	return w.writeWith(extras{}, m, plain, sub, out)
+}
+
+// writeWith is writeMessage with extras. A message whose delivery has begun does not expire: the client may be waiting
+// for its PUBREL.
+func (w *writer) writeWith(x extras, m *wire.Msg, plain []byte, sub *subscription, out *mqttwire.Message) (taken, full, over bool) {
 	topic, ok := w.topicOf(plain)
 	if !ok {
 		return false, false, false
 	}
+	header := m.Body[:m.Header]
 	out.Topic, out.Payload = topic, m.Body[m.Header:]
+	out.Retain = out.Retain || sub.RetainAsPublished && mqttwire.PublishedRetain(header)
 	q, version, newAlias := w.conn.queue, byte(w.conn.state.Load()), false
+	age := ageSeconds(header, x.storedAt)
+	if (version == mqttwire.V5 || age > 0) && !w.encodeProperties(&x, m, sub, age) && !out.Dup {
+		return false, false, false
+	}
 	if version == mqttwire.V5 {
-		if !w.encodeProperties(m, sub) {
-			return false, false, false
-		}
 		newAlias = w.applyAlias(out)
 		out.Props = w.props
 	}
@@ -110,14 +125,17 @@ func (w *writer) writeMessage(m *wire.Msg, plain []byte, sub *subscription, out 
 }
 
 // encodeProperties puts the MQTT 5 properties of m into props. It returns false if m has expired.
-func (w *writer) encodeProperties(m *wire.Msg, sub *subscription) (fresh bool) {
+func (w *writer) encodeProperties(x *extras, m *wire.Msg, sub *subscription, age uint32) (fresh bool) {
 	header := m.Body[:m.Header]
 	w.props = w.props[:0]
-	if w.correlation != nil {
-		w.props = mqttwire.AppendProperty(w.props, &mqttwire.Property{ID: mqttwire.CorrelationData, Data: w.correlation})
+	if x.correlation != nil {
+		w.props = mqttwire.AppendProperty(w.props, &mqttwire.Property{ID: mqttwire.CorrelationData, Data: x.correlation})
 	}
 	if sub.id != 0 {
 		w.props = mqttwire.AppendProperty(w.props, &mqttwire.Property{ID: mqttwire.SubscriptionID, Num: sub.id})
+	}
+	for _, id := range x.ids {
+		w.props = mqttwire.AppendProperty(w.props, &mqttwire.Property{ID: mqttwire.SubscriptionID, Num: id})
 	}
 	if len(m.Reply) > 0 && !bytes.Contains(header, []byte(mqttwire.FieldResponse)) {
 		subj, _ := splitReply(m.Reply)
@@ -129,7 +147,7 @@ func (w *writer) encodeProperties(m *wire.Msg, sub *subscription) (fresh bool) {
 		return true
 	}
 	own := len(w.props)
-	w.props, fresh = mqttwire.AppendProperties(w.props, header, ageSeconds(header))
+	w.props, fresh = mqttwire.AppendProperties(w.props, header, age)
 	w.props = w.props[:own+len(dropReservedResponse(w.props[own:]))]
 	return fresh
 }
@@ -154,13 +172,13 @@ func (w *writer) applyAlias(out *mqttwire.Message) (defined bool) {
 }
 
 // ageSeconds returns how long a message has been in a stream. That only matters, and is only computed, if it expires.
-func ageSeconds(header []byte) uint32 {
-	if !bytes.Contains(header, []byte(mqttwire.FieldExpiry)) {
+func ageSeconds(header []byte, storedAt int64) uint32 {
+	if len(header) <= len(mqttwire.PlainHeader(0)) || !bytes.Contains(header, []byte(mqttwire.FieldExpiry)) {
 		return 0
 	}
-	at, err := time.Parse(time.RFC3339Nano, string(wire.Field(header, jsapi.HdrTimeStamp)))
-	if err != nil {
-		return 0
+	at := time.Unix(0, storedAt)
+	if storedAt == 0 {
+		at = mqttstore.StoredAt(header)
 	}
 	return uint32(max(time.Since(at)/time.Second, 0))
 }
@@ -191,11 +209,12 @@ func (r *replySink) Deliver(run []wire.Msg, _ *sublist.Sub, b *sublist.Batch) (t
 		if data == nil || sub == nil || c.queue.Closing() || !c.client.MayReceive(plain) {
 			continue
 		}
+		var x extras
 		if value, err := base64.RawURLEncoding.AppendDecode(nil, data); err == nil {
-			c.writer.correlation = value
+			x.correlation = value
 		}
-		sent, _, more := c.writer.writeMessage(&run[i], plain, sub, new(mqttwire.Message))
-		c.writer.correlation, over = nil, over || more
+		sent, _, more := c.writer.writeWith(x, &run[i], plain, sub, new(mqttwire.Message))
+		over = over || more
 		if sent {
 			taken++
 		}

@@ -4,7 +4,9 @@ import "errors"
 
 // Hello is a CONNECT.
 type Hello struct {
-	Version   byte
+	Version   byte // V311 also for MQTT 3.1, whose packets have the same form
+	V31       bool
+	Bridge    bool // mosquitto's extension of versions 3.1 and 3.1.1: all subscriptions have "no local" and "retain as published"
 	Clean     bool
 	KeepAlive uint16 // seconds, 0 = none
 	ClientID  []byte
@@ -26,7 +28,7 @@ type Will struct {
 var ErrNotMQTT = errors.New("the connection does not begin with the CONNECT of MQTT")
 
 var (
-	errVersion      = &Error{CodeUnsupportedVersion, "the version is not supported; the server speaks MQTT 3.1.1 and 5"}
+	errVersion      = &Error{CodeUnsupportedVersion, "the version is not supported; the server speaks MQTT 3.1, 3.1.1 and 5"}
 	errReservedFlag = malformed("the reserved flag of CONNECT is set")
 	errWillFlags    = malformed("CONNECT has the options of a will but no will, or a QoS above 2")
 	errPasswordOnly = malformed("CONNECT has a password without a user name")
@@ -51,12 +53,11 @@ func (h *Hello) Parse(p Packet) error {
 		return ErrNotMQTT
 	}
 	name, b, err := readData(p.Body)
-	if err != nil || string(name) != "MQTT" || len(b) < 4 {
+	if err != nil || string(name) != "MQTT" && string(name) != nameV31 || len(b) < 4 {
 		return ErrNotMQTT
 	}
-	h.Version = b[0]
-	if h.Version != V311 && h.Version != V5 {
-		return errVersion
+	if err := h.readVersion(string(name), b[0]); err != nil {
+		return err
 	}
 	flags := b[1]
 	h.Clean = flags&flagClean != 0
@@ -94,6 +95,32 @@ func (h *Hello) Parse(p Packet) error {
 		return errLong
 	}
 	return nil
+}
+
+// How MQTT 3.1 and mosquitto's bridges name their protocol.
+const (
+	nameV31   = "MQIsdp"
+	levelV31  = 3
+	bridgeBit = 0x80
+)
+
+func (h *Hello) readVersion(name string, level byte) error {
+	h.Version, h.V31, h.Bridge = V311, name == nameV31, level&bridgeBit != 0
+	switch {
+	case h.V31 && level&^bridgeBit == levelV31, !h.V31 && level&^bridgeBit == V311:
+	case !h.V31 && level == V5:
+		h.Version = V5
+	default:
+		return errVersion // in the form of version 3.1.1
+	}
+	return nil
+}
+
+// ClearDup removes the duplicate flag, which MQTT 3.1 also sets when it repeats PUBREL, SUBSCRIBE and UNSUBSCRIBE.
+func (p *Packet) ClearDup() {
+	if p.Type == Pubrel || p.Type == Subscribe || p.Type == Unsubscribe {
+		p.Flags &^= 8
+	}
 }
 
 func (h *Hello) readWill(flags byte, b []byte) (rest []byte, err error) {

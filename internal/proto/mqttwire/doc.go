@@ -1,4 +1,4 @@
-// Package mqttwire reads and writes MQTT packets of versions 3.1.1 and 5, and translates
+// Package mqttwire reads and writes MQTT packets of versions 3.1, 3.1.1 and 5, and translates
 // topics into subjects.
 //
 // Owns: the format of packets and properties, which of them are malformed, the mapping between

@@ -18,6 +18,8 @@ const (
 	fieldFormat       = "Nmqtt-Payload-Format"
 	FieldExpiry       = "Nmqtt-Message-Expiry"
 	FieldResponse     = "Nmqtt-Response-Topic" // with QoS 1 and 2: in a stream there is no reply subject
+	FieldOrigin       = "Nmqtt-Origin"         // in the log: the session of a publisher that has a subscription with "no local"
+	fieldRetain       = "Nmqtt-Retain"         // it was published with the retain flag
 	fieldContentType  = "Nmqtt-Content-Type"
 	fieldCorrelation  = "Nmqtt-Correlation-Data"
 	fieldUserProperty = "Nmqtt-User-Property" // one whose name cannot be that of a field: name=value, escaped as in a URL
@@ -32,6 +34,38 @@ var plainHeaders = [3][]byte{
 
 // PlainHeader is the NATS header of a message without properties. It is not to be changed.
 func PlainHeader(qos byte) []byte { return plainHeaders[qos] }
+
+// retainHeaders are the plainHeaders of messages with the retain flag.
+var retainHeaders = [3][]byte{
+	AppendMessageHeader(nil, &Message{QoS: 0, Retain: true}),
+	AppendMessageHeader(nil, &Message{QoS: 1, Retain: true}),
+	AppendMessageHeader(nil, &Message{QoS: 2, Retain: true}),
+}
+
+// Header returns the NATS header of m. The caller must not modify it.
+func (m *Message) Header() []byte {
+	switch {
+	case len(m.Props) > 0:
+		return AppendMessageHeader(nil, m)
+	case m.Retain:
+		return retainHeaders[m.QoS]
+	}
+	return plainHeaders[m.QoS]
+}
+
+// AppendMessageHeader is AppendHeader with the retain flag of m.
+func AppendMessageHeader(dst []byte, m *Message) []byte {
+	dst = AppendHeader(dst, m.QoS, m.Props)
+	if m.Retain {
+		dst = append(dst[:len(dst)-len(crlf)], fieldRetain+":1"+crlf+crlf...)
+	}
+	return dst
+}
+
+// PublishedRetain reports whether a message was published with the retain flag.
+func PublishedRetain(header []byte) bool {
+	return bytes.Contains(header, []byte(crlf+fieldRetain+":1"))
+}
 
 // AppendHeader writes the NATS header of a message.
 func AppendHeader(dst []byte, qos byte, props Properties) []byte {
@@ -95,9 +129,10 @@ func PublishedQoS(header []byte) (qos byte, ok bool) {
 }
 
 // AppendProperties writes the properties that a NATS header stands for, without the fields for servers, which begin with Nats-. The message was stored for so many
-// seconds; false if it has expired. dst has properties only. Of those that may stand once in a packet, the first counts.
+// seconds; fresh is false if it has expired meanwhile. dst has properties only. Of those that may stand once in a packet, the first counts.
 func AppendProperties(dst, header []byte, stored uint32) (props []byte, fresh bool) {
 	var seen set
+	fresh = true
 	for list, p := Properties(dst), (Property{}); list.Next(&p); {
 		seen |= 1 << p.ID
 	}
@@ -118,16 +153,14 @@ func AppendProperties(dst, header []byte, stored uint32) (props []byte, fresh bo
 		}
 		seen |= 1 << p.ID
 		if p.ID == MessageExpiry {
-			if p.Num <= stored {
-				return dst, false
-			}
-			p.Num -= stored
+			fresh = stored == 0 || p.Num > stored
+			p.Num -= min(stored, p.Num)
 		}
 		if len(p.Data) <= 0xffff && len(p.Value) <= 0xffff && validText(p.Value) && (p.ID == CorrelationData || validText(p.Data)) {
 			dst = AppendProperty(dst, &p)
 		}
 	}
-	return dst, true
+	return dst, fresh
 }
 
 // fromField turns p from a user property into the one that the field stands for; false if for none.

@@ -70,7 +70,7 @@ func TestRefusals(t *testing.T) {
 			t.Errorf("%s: %v; expected code %#x", name, err, c.code)
 		}
 	}
-	for _, first := range []string{"\x10\x10\x00\x06MQIsdp\x03\x02\x00<\x00\x02c1", "\x10\x0e\x00\x04MQTX\x04\x02\x00<\x00\x02c1", "\x30\x04\x00\x01xx"} {
+	for _, first := range []string{"\x10\x0e\x00\x04MQTX\x04\x02\x00<\x00\x02c1", "\x30\x04\x00\x01xx"} {
 		p, _, err := Next([]byte(first), 1000)
 		if err != nil {
 			t.Fatal(err)

@@ -1,5 +1,10 @@
 package mqttwire
 
+import (
+	"bytes"
+	"unicode/utf8"
+)
+
 // Request is a SUBSCRIBE or an UNSUBSCRIBE.
 type Request struct {
 	ID             uint16
@@ -64,8 +69,15 @@ func (r *Request) Next(f *Filter) bool { return len(r.filters) > 0 && r.next(f) 
 
 func (r *Request) next(f *Filter) (err error) {
 	*f = Filter{}
-	if f.Text, r.filters, err = readText(r.filters); err != nil || !r.options {
+	if f.Text, r.filters, err = readData(r.filters); err != nil {
 		return err
+	}
+	// Before version 5, a control character only costs its filter, as in nats-server; see AppendFilter and Share.
+	if !validText(f.Text) && (r.version == V5 || !utf8.Valid(f.Text) || bytes.IndexByte(f.Text, 0) >= 0) {
+		return errText
+	}
+	if !r.options {
+		return nil
 	}
 	if len(r.filters) == 0 {
 		return errShort

@@ -83,7 +83,7 @@ func appendToken(dst, level []byte) []byte {
 // AppendFilter writes the subject that a filter subscribes to. With parent, the filter also matches
 // the level above its last wildcard: a/# matches a. That subject is AppendParent's.
 func AppendFilter(dst, filter []byte) (subj []byte, parent bool, err error) {
-	if len(filter) == 0 {
+	if len(filter) == 0 || !validText(filter) {
 		return dst, false, errFilter
 	}
 	start := len(dst)
@@ -118,7 +118,7 @@ func Share(filter []byte) (group, rest []byte, err error) {
 	}
 	group, rest, ok := bytes.Cut(filter[len(prefix):], []byte("/"))
 	switch {
-	case !ok || len(group) == 0 || len(rest) == 0:
+	case !ok || len(group) == 0 || len(rest) == 0 || !validText(group):
 		return nil, nil, errShared
 	case bytes.ContainsAny(group, "+#"):
 		return nil, nil, errSharedName
