@@ -71,10 +71,20 @@ func (p *mqttPort) configure(cfg *client.Config, o *MQTT, web *loginPolicy) {
 		own.TLSTimeout = o.TLS.Timeout
 	}
 	p.tcp.config.Store(own)
+	if service := p.service.Load(); service != nil {
+		service.Configure(mqttSettings(o))
+	}
 	if web != nil {
 		overWeb := *own
 		overWeb.PinnedCerts = web.pins
 		p.web.config.Store(&overWeb)
+	}
+}
+
+func mqttSettings(o *MQTT) mqtt.Settings {
+	return mqtt.Settings{
+		Replicas: o.Replicas, AckWait: o.AckWait, MaxAckPending: o.MaxAckPending,
+		RejectQoS2: o.RejectQoS2Publish, DowngradeQoS2: o.DowngradeQoS2Subscribe,
 	}
 }
 
@@ -90,9 +100,13 @@ func (p *mqttPort) open(opts *Options) error { return p.bind(opts.MQTT.Host, opt
 // listen accepts MQTT clients.
 func (p *mqttPort) listen(opts *Options) error {
 	o := &opts.MQTT
+	store := mqttstore.Options{Last: p.streams.lastSequence, Timeout: o.APITimeout}
+	if !opts.JetStream {
+		store.Domain = o.Domain
+	}
 	service := mqtt.NewService(p.group, p.log, routewire.Hash(p.id), mqtt.Options{
-		Replicas: o.Replicas, SessionExpiry: o.SessionExpiry, Version: "dunlin version " + version.Dunlin, Start: p.start,
-		Store:        mqttstore.Options{Last: p.streams.lastSequence},
+		Settings: mqttSettings(o), SessionExpiry: o.SessionExpiry, Version: "dunlin version " + version.Dunlin, Start: p.start,
+		Store:        store,
 		OlderServers: p.streams.hasPeerWithoutOwners,
 	})
 	p.service.Store(service)
@@ -133,6 +147,7 @@ func (s *Server) MQTTAddr() net.Addr { return s.mqtt.lastAddr() }
 func (p *mqttPort) report(opts *Options, v *sysapi.Varz) {
 	o := &opts.MQTT
 	v.MQTT = sysapi.MQTTVarz{Host: o.Host, Port: o.Port, NoAuthUser: o.NoAuthUser, AuthTimeout: o.AuthTimeout.Seconds()}
+	v.MQTT.JsDomain, v.MQTT.AckWait, v.MQTT.MaxAckPending = o.Domain, o.AckWait, o.MaxAckPending
 	if h := p.service.Load(); h != nil {
 		st := h.Stats()
 		v.MQTT.Clients, v.MQTT.AwaySessions = st.Connected, st.Away

@@ -20,6 +20,7 @@ type Flight struct {
 	Seq     uint64 `json:"s"`
 	State   State  `json:"t,omitempty"`
 	current bool   // sent on this connection
+	age     ackAge
 }
 
 // Cursor is a client's position in the log or in the stream of retained messages.
@@ -39,6 +40,9 @@ const (
 	RetainedIDs = 8 << 10
 	SharedIDs   = 0xffff - LogIDs - RetainedIDs
 )
+
+// IsRetainedID reports whether a packet ID is in the range of retained messages.
+func IsRetainedID(id uint16) bool { return id > LogIDs && id <= LogIDs+RetainedIDs }
 
 // PacketID returns the packet ID of a message.
 func (c *Cursor) PacketID(seq uint64) uint16 {
@@ -158,7 +162,7 @@ func (c *Cursor) Acknowledge(id uint16, to State) bool {
 	if f == nil {
 		return false
 	}
-	f.State = to
+	f.State, f.age = to, 0
 	if to == Done {
 		c.open--
 		c.advanceFloor()

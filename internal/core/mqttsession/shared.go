@@ -16,6 +16,7 @@ type Delivery struct {
 	QoS      byte
 	Received bool // the client has sent PUBREC
 	Refetch  bool // the message is being read from the log, to be sent again
+	age      ackAge
 }
 
 // OwnedFlight is the stored form of a QoS 2 delivery that only this session can finish.
@@ -56,7 +57,7 @@ func (s *Shared) Acknowledge(id uint16, to State, persistent bool) (ack string, 
 	if d == nil {
 		return "", false, false
 	}
-	d.Received = to == Received
+	d.Received, d.age = to == Received, 0
 	if !d.Received {
 		delete(s.Deliveries, id)
 	} else if persistent {

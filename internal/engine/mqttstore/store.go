@@ -1,6 +1,7 @@
 package mqttstore
 
 import (
+	"cmp"
 	"math/rand/v2"
 	"sync"
 	"time"
@@ -13,6 +14,8 @@ import (
 
 // Options are the same for all accounts of a server.
 type Options struct {
+	Domain  string        // of the streams; "" for those that answer without one
+	Timeout time.Duration // for a response; 0 means DefaultTimeout
 	// Last returns a stream's newest sequence, or 0 if it never had a message. ok is false if only another server knows.
 	Last func(account, stream string) (seq uint64, ok bool)
 }
@@ -45,7 +48,7 @@ type Store struct {
 func New(acc *account.Account, group *task.Group, reply func(n uint64) []byte, o *Options) *Store {
 	return &Store{
 		Writer: local.New(acc, group, "", rand.Uint64()), reader: local.New(acc, group, "", rand.Uint64()),
-		API: jsapi.Prefix(""), Timeout: DefaultTimeout, account: acc, options: o, reply: reply,
+		API: jsapi.Prefix(o.Domain), Timeout: cmp.Or(o.Timeout, DefaultTimeout), account: acc, options: o, reply: reply,
 		requests: map[uint64]*pendingRequest{}, parcels: map[uint64]*Parcel{},
 	}
 }

@@ -49,7 +49,7 @@ func streamConfigs(replicas int) []jsapi.StreamConfig {
 	return []jsapi.StreamConfig{messages, retained, sessions}
 }
 
-// Prepare creates the streams that do not exist. With 0 replicas, a cluster gets three if it has enough servers.
+// Prepare creates the streams that do not exist. With 0 replicas, a cluster gets one for each server, up to three.
 func (s *Store) Prepare(ctx context.Context, replicas int) error {
 	if !s.hasAPI() {
 		return ErrNoStreams
@@ -60,8 +60,8 @@ func (s *Store) Prepare(ctx context.Context, replicas int) error {
 	}
 	for _, c := range streamConfigs(wanted) {
 		err := s.createStream(ctx, &c)
-		if replicas == 0 && c.Replicas > 1 && errors.As(err, new(*jsapi.Error)) {
-			c.Replicas = 1 // the cluster has too few servers
+		for replicas == 0 && c.Replicas > 1 && errors.As(err, new(*jsapi.Error)) {
+			c.Replicas-- // the cluster has too few servers
 			err = s.createStream(ctx, &c)
 		}
 		if err != nil {

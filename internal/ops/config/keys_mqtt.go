@@ -5,11 +5,13 @@ import (
 )
 
 // mqttKey is the mqtt block.
-var mqttKey = &key{name: "mqtt", takes: tMap, doc: "Port for clients that speak MQTT 3.1.1 or 5.", inner: &mqttKeys,
+var mqttKey = &key{name: "mqtt", takes: tMap, doc: "Port for clients that speak MQTT 3.1, 3.1.1 or 5.", inner: &mqttKeys,
 	open: func(_ *reader, ctx any, _ conflang.Pos, _ string) any { return &ctx.(*Options).MQTT }}
 
-// without is what the reference says of a key that only nats-server needs.
-const without = " No effect: sessions do not depend on it."
+// needless is the advice for a key that only the consumers of nats-server's sessions need.
+func needless(*conflang.Value) string {
+	return "has no effect, because sessions have no consumers; remove it"
+}
 
 var mqttKeys = schema{title: "mqtt", keys: []*key{
 	{name: "listen", takes: tHostPort | tInt, doc: "Address and port for MQTT clients; a port alone listens on every address.", set: setIn(func(_ *reader, m *MQTT, v *conflang.Value) { setHostPort(v, &m.Host, &m.Port) })},
@@ -29,19 +31,20 @@ var mqttKeys = schema{title: "mqtt", keys: []*key{
 		}},
 	{name: "no_auth_user", takes: tStr, doc: "User of connections without credentials.", bind: in(func(m *MQTT) any { return &m.NoAuthUser })},
 	{name: "session_expiry", takes: tDuration, doc: "How long the server keeps a persistent session of MQTT 3.1.1 while its client is offline; by default forever. MQTT 5 clients choose this themselves.", bind: in(func(m *MQTT) any { return &m.SessionExpiry })},
-	{name: "ack_wait", alias: []string{"ackwait"}, reload: true, takes: tDuration, def: "30s", doc: "Wait before a message is sent again." + without},
-	{name: "js_api_timeout", alias: []string{"api_timeout"}, takes: tDuration, def: "5s", doc: "Time limit for responses of JetStream." + without},
-	{name: "max_ack_pending", alias: []string{"max_pending", "max_inflight"}, reload: true, takes: tInt, def: "1024", check: between(0, 65535), doc: "Maximum number of unacknowledged messages." + without},
-	{name: "js_domain", takes: tStr, doc: "JetStream domain." + without},
-	{name: "stream_replicas", takes: tInt, def: "3 in a cluster that has as many servers", doc: "Replicas of the streams that keep messages and sessions. It counts when they are created; later, edit them.", bind: in(func(m *MQTT) any { return &m.Replicas })},
+	{name: "ack_wait", alias: []string{"ackwait"}, reload: true, takes: tDuration, def: "30s", doc: "Time after which an unacknowledged message is sent again. MQTT 5 only allows that after a reconnect.", bind: in(func(m *MQTT) any { return &m.AckWait })},
+	{name: "js_api_timeout", alias: []string{"api_timeout"}, takes: tDuration, def: "5s", doc: "Time limit for responses of JetStream.", bind: in(func(m *MQTT) any { return &m.APITimeout })},
+	{name: "max_ack_pending", alias: []string{"max_pending", "max_inflight"}, reload: true, takes: tInt, def: "1024", check: between(0, 65535), doc: "Maximum number of messages that a client has not acknowledged.", bind: in(func(m *MQTT) any { return &m.MaxAckPending })},
+	{name: "js_domain", takes: tStr, doc: "Domain of the streams that keep messages and sessions, on a server without streams of its own.", bind: in(func(m *MQTT) any { return &m.Domain })},
+	{name: "stream_replicas", reload: true, takes: tInt, def: "one for each server, at most 3", doc: "Replicas of the streams that keep messages and sessions. It counts when they are created; later, edit them.", bind: in(func(m *MQTT) any { return &m.Replicas })},
 	{name: "consumer_replicas", reload: true, takes: tInt, doc: "Ignored.", advise: func(*conflang.Value) string { return "has no effect any more; remove it" }},
-	{name: "consumer_memory_storage", reload: true, takes: tBool, def: "false", doc: "Keep consumers in memory." + without},
-	{name: "consumer_inactive_threshold", reload: true, alias: []string{"consumer_auto_cleanup"}, takes: tDuration, doc: "Time after which an unused consumer is removed." + without},
-	{name: "reject_qos2_publish", takes: tBool, def: "false", doc: "Refuse publications with QoS 2." + without},
-	{name: "downgrade_qos2_subscribe", takes: tBool, def: "false", doc: "Grant QoS 1 when a client requests QoS 2." + without},
+	{name: "consumer_memory_storage", reload: true, takes: tBool, doc: "Ignored: sessions have no consumers.", advise: needless},
+	{name: "consumer_inactive_threshold", reload: true, alias: []string{"consumer_auto_cleanup"}, takes: tDuration, doc: "Ignored: session_expiry removes unused sessions.",
+		advise: func(v *conflang.Value) string { return needless(v) + ", or use session_expiry" }},
+	{name: "reject_qos2_publish", reload: true, takes: tBool, def: "false", doc: "Disconnect clients that publish with QoS 2, and refuse such wills.", bind: in(func(m *MQTT) any { return &m.RejectQoS2Publish })},
+	{name: "downgrade_qos2_subscribe", reload: true, takes: tBool, def: "false", doc: "Grant QoS 1 when a client requests QoS 2.", bind: in(func(m *MQTT) any { return &m.DowngradeQoS2Subscribe })},
 }}
 
-// mqttOptions are the keys of the mqtt block. Of them only TLS may change, which may neither come nor go.
+// mqttOptions are the keys of the mqtt block. TLS may change, but neither come nor go.
 func mqttOptions() []option {
 	all := mqttKeys.options("mqtt.", func(k *key) bool { return k.reload }, func(o *Options) any { return &o.MQTT })
 	return append(all,

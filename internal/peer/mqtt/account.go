@@ -23,10 +23,11 @@ import (
 
 // Service holds the MQTT state of all accounts on a server.
 type Service struct {
-	group   *task.Group
-	log     *slog.Logger
-	server  string
-	options Options
+	group    *task.Group
+	log      *slog.Logger
+	server   string
+	options  Options
+	settings atomic.Pointer[Settings]
 
 	mu       sync.Mutex
 	accounts map[string]*accountState
@@ -34,7 +35,7 @@ type Service struct {
 
 // Options configures a Service.
 type Options struct {
-	Replicas      int           // of the streams; 0 means 3 in a cluster that has enough servers
+	Settings      Settings      // at the start
 	Version       string        // of the server
 	Start         time.Time     // when the server started
 	SessionExpiry time.Duration // how long an offline MQTT 3.1.1 session is kept; 0 means for ever
@@ -53,7 +54,9 @@ func (o *Options) expirySeconds() uint32 {
 
 // NewService returns the service for a server. server is a subject token that is unique to it.
 func NewService(group *task.Group, log *slog.Logger, server string, o Options) *Service {
-	return &Service{group: group, log: log, server: server, options: o, accounts: make(map[string]*accountState)}
+	sv := &Service{group: group, log: log, server: server, options: o, accounts: make(map[string]*accountState)}
+	sv.Configure(o.Settings)
+	return sv
 }
 
 // AddAccount starts serving acc, unless it is served already, and returns its state.
@@ -166,6 +169,7 @@ const (
 	kindScan           = 'r' // a retained message for a scan, or the end of a batch
 	kindReplay         = 'w' // a retained message for a replay, or the end of a batch
 	kindRefetch        = 'o' // a group's message that the session must finish
+	kindResend         = 'u' // a message that the client has not acknowledged in time; the number is its packet ID
 	kindSessionSaved   = 's' // the session's record is stored
 )
 

@@ -39,7 +39,8 @@ type conn struct {
 	v31, bridge bool   // see mqttwire.Hello
 	id, user    string // as the client gives them; session.owner is who it has proved to be
 	will        *mqttwire.Message
-	window      int           // how many unacknowledged messages the client accepts
+	receiveMax  int           // as the client gives it
+	window      int           // how many unacknowledged messages the client gets
 	acct        *accountState // nil if the account has no streams, which leaves only QoS 0
 	cid         string        // the connection's number
 
@@ -54,6 +55,7 @@ type conn struct {
 	retained retainedReader
 	groups   sharedGroups
 	writer   writer
+	resender resender
 }
 
 // Parts of conn.state. The lowest byte is the version.
@@ -81,7 +83,7 @@ func New(nc net.Conn, id uint64, typ client.Type, host Host, group *task.Group, 
 
 func newConn(cl *client.Client, host Host) *conn {
 	c := &conn{client: cl, queue: cl.Queue(), host: host}
-	c.session.conn, c.publisher.conn, c.acker.conn, c.qos2.conn = c, c, c, c
+	c.session.conn, c.publisher.conn, c.acker.conn, c.qos2.conn, c.resender.conn = c, c, c, c, c
 	c.subs.conn, c.log.conn, c.retained.conn, c.groups.conn, c.writer.conn = c, c, c, c, c
 	return c
 }
@@ -173,7 +175,7 @@ func (c *conn) handleAck(p mqttwire.Packet) error {
 		switch {
 		case id <= mqttsession.LogIDs:
 			known = c.log.Acknowledge(id, to)
-		case id <= mqttsession.LogIDs+mqttsession.RetainedIDs:
+		case mqttsession.IsRetainedID(id):
 			known = c.retained.handleAck(id, to)
 		default:
 			known = c.groups.handleAck(id, to)
@@ -227,6 +229,8 @@ func (c *conn) handleResponse(kind byte, n uint64, m *wire.Msg, b *sublist.Batch
 		over = c.retained.handleReplayRead(n, m)
 	case kindSessionSaved:
 		over = c.session.handleSaved(m.Body[m.Header:])
+	case kindResend:
+		over = c.resender.handleRead(uint16(n), m)
 	case kindRefetch:
 		over = c.groups.handleRefetch(uint16(n), m)
 	}
@@ -269,8 +273,7 @@ func (c *conn) EndBatch() {
 		c.acked = false
 		task.Locked(c.queue, func() {
 			if !c.queue.Closing() {
-				c.log.readBatch()
-				c.retained.readReplay()
+				c.fillWindow()
 			}
 		})
 	}
@@ -288,7 +291,15 @@ func (c *conn) Left(sysapi.CloseReason) {
 			c.logError("MQTT client %q: its will was not published: %v", err)
 		}
 	}
+	c.resender.stop()
 	c.session.end()
+}
+
+// fillWindow requests messages for the room that the client has. The caller holds the lock.
+func (c *conn) fillWindow() {
+	c.log.readBatch()
+	c.retained.readReplay()
+	c.groups.pullAll()
 }
 
 // freeWindow returns what is left of the window after all unacknowledged messages. The caller holds the lock.

@@ -21,9 +21,6 @@ var (
 	errUnavailable = &mqttwire.Error{Code: mqttwire.CodeServerUnavailable, Text: "the streams for MQTT cannot be used now"}
 )
 
-// windowMax limits the unacknowledged messages to a client, whatever its receive maximum.
-const windowMax = 1024
-
 // receiveMax is announced to MQTT 5 clients as the limit of their unacknowledged messages. More would not make them faster.
 const receiveMax = 1024
 
@@ -73,7 +70,8 @@ func (c *conn) handleConnect(p mqttwire.Packet) error {
 	}
 	c.will = will
 	task.Locked(c.queue, func() {
-		c.window = min(numberOr(h.Props, mqttwire.ReceiveMax, windowMax), windowMax)
+		c.receiveMax = numberOr(h.Props, mqttwire.ReceiveMax, math.MaxUint16)
+		c.window = min(c.receiveMax, c.settings().MaxAckPending)
 		c.writer.packetMax = numberOr(h.Props, mqttwire.MaxPacketSize, math.MaxInt)
 		c.writer.aliasMax = min(numberOr(h.Props, mqttwire.TopicAliasMax, 0), aliasMax)
 		c.log.Connect(c.window, c.writer.writePubrel)
@@ -118,6 +116,8 @@ func (c *conn) connackProperties(h *mqttwire.Hello) (props []byte) {
 	if c.acct == nil {
 		props = mqttwire.AppendProperty(props, &mqttwire.Property{ID: mqttwire.MaxQoS, Num: 0})
 		props = mqttwire.AppendProperty(props, &mqttwire.Property{ID: mqttwire.RetainAvailable, Num: 0})
+	} else if c.settings().RejectQoS2 {
+		props = mqttwire.AppendProperty(props, &mqttwire.Property{ID: mqttwire.MaxQoS, Num: 1})
 	}
 	props = mqttwire.AppendProperty(props, &mqttwire.Property{ID: mqttwire.ReceiveMax, Num: receiveMax})
 	props = mqttwire.AppendProperty(props, &mqttwire.Property{ID: mqttwire.TopicAliasMax, Num: aliasMax})

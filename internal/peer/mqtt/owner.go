@@ -24,7 +24,7 @@ func (s *session) load(ctx context.Context, clean bool) (*mqttsession.Record, er
 	}
 	if clean { // it works without the streams, and waits for them only once
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, mqttstore.DefaultTimeout)
+		ctx, cancel = context.WithTimeout(ctx, c.acct.store.Timeout)
 		defer cancel()
 	}
 	r, err := s.inherit(ctx, named)

@@ -71,6 +71,8 @@ func (p *publisher) handlePublish(packet mqttwire.Packet) error {
 		return errRetain
 	case m.QoS == 1:
 		return p.publishAndStore(&m, mqttwire.Puback, kindQoS1Stored, nil)
+	case m.QoS == 2 && c.settings().RejectQoS2:
+		return errQoS2
 	case m.QoS == 2:
 		return c.qos2.handlePublish(&m)
 	}

@@ -104,10 +104,7 @@ func (r *retainedReader) handleReplayRead(n uint64, m *wire.Msg) (over bool) {
 // offerMessage sends a message of a replay unless it has to wait.
 func (r *retainedReader) offerMessage(p *mqttsession.Replay, s *subscription, m *wire.Msg, seq uint64) (over bool) {
 	plain, ok := r.deliverable(m, s)
-	out := mqttwire.Message{Retain: true}
-	if published, known := mqttwire.PublishedQoS(m.Body[:m.Header]); known {
-		out.QoS = min(published, s.QoS)
-	}
+	out := mqttwire.Message{Retain: true, QoS: s.retainedQoS(m)}
 	if !ok || out.QoS == 0 {
 		p.Skip(seq)
 	} else {

@@ -99,6 +99,9 @@ func (m *member) pullMessages() {
 }
 
 func (g *sharedGroups) pullAll() {
+	if g.conn.subs.grouped == 0 {
+		return
+	}
 	for s := range g.conn.subs.all {
 		s.member.pullMessages()
 	}
@@ -162,9 +165,6 @@ func (g *sharedGroups) handleAck(id uint16, to mqttsession.State) bool {
 	} else if ack != "" {
 		g.conn.acct.notifyConsumers(ackDone, ack)
 	}
-	if known {
-		g.pullAll()
-	}
 	return known
 }
 
@@ -200,9 +200,7 @@ func (g *sharedGroups) handleRefetch(id uint16, m *wire.Msg) (over bool) {
 	// The message was removed, has expired, is too large or is denied. No acknowledgement will come to free its room.
 	delete(g.Deliveries, id)
 	c.session.Changed, c.log.Blocked = true, false
-	c.log.readBatch()
-	c.retained.readReplay()
-	g.pullAll()
+	c.fillWindow()
 	return false
 }
 

@@ -32,7 +32,7 @@ func (a *accountState) prepareStreams(ctx context.Context) error {
 	if a.prepared.Load() {
 		return nil
 	}
-	if err := a.store.Prepare(ctx, a.service.options.Replicas); err != nil {
+	if err := a.store.Prepare(ctx, a.service.settings.Load().Replicas); err != nil {
 		return err
 	}
 	if err := a.loadSessions(ctx); err != nil {

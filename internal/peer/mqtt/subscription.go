@@ -55,6 +55,12 @@ func (s *subscription) logQoS(m *wire.Msg) byte {
 	return s.QoS
 }
 
+// retainedQoS returns the QoS with which a retained message is sent.
+func (s *subscription) retainedQoS(m *wire.Msg) byte {
+	published, _ := mqttwire.PublishedQoS(m.Body[:m.Header])
+	return min(published, s.QoS)
+}
+
 // hides reports whether plain begins with $, which a leading wildcard does not match.
 func (s *subscription) hides(plain []byte) bool { return s.leadingWildcard && plain[0] == '$' }
 
@@ -100,6 +106,7 @@ type subscriptions struct {
 	conn    *conn
 	list    []*subscription // nil at free indexes
 	logged  int             // how many read the log
+	grouped int             // how many are shared and have QoS 1 or 2
 	noLocal int             // how many have the option "no local"
 	indexes map[string]int  // by filter
 	free    []int
@@ -169,6 +176,9 @@ func (t *subscriptions) handleSubscribe(p mqttwire.Packet) error {
 	var retained []int // indexes of the subscriptions that get retained messages
 	for f := (mqttwire.Filter{}); r.Next(&f); {
 		_, known := t.indexes[string(f.Text)]
+		if c.settings().DowngradeQoS2 {
+			f.QoS = min(f.QoS, 1)
+		}
 		if c.bridge {
 			f.NoLocal, f.RetainAsPublished = !bytes.HasPrefix(f.Text, []byte("$share/")), true
 		}
@@ -292,6 +302,8 @@ func (t *subscriptions) setIndex(at int, s *subscription) {
 func (t *subscriptions) count(s *subscription, n int) {
 	if s.readsLog() {
 		t.logged += n
+	} else if s != nil && s.QoS > 0 {
+		t.grouped += n
 	}
 	if s != nil && s.NoLocal {
 		t.noLocal += n

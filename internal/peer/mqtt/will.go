@@ -29,6 +29,9 @@ func (c *conn) checkWill(w *mqttwire.Will) (*mqttwire.Message, error) {
 	if w == nil {
 		return nil, nil
 	}
+	if w.QoS == 2 && c.settings().RejectQoS2 {
+		return nil, errQoS2
+	}
 	m := &mqttwire.Message{
 		Topic: bytes.Clone(w.Topic), Payload: bytes.Clone(w.Payload), Props: bytes.Clone(w.Props), QoS: w.QoS, Retain: w.Retain,
 	}

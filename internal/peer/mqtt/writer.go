@@ -42,6 +42,7 @@ func (w *writer) writePacket(p []byte) (over bool) {
 
 func (w *writer) writePubrel(id uint16) {
 	w.writePacket(mqttwire.AppendAck(nil, mqttwire.Pubrel, id, 0, w.conn.version))
+	w.conn.resender.start()
 }
 
 // writeRun writes QoS 0 messages in MQTT 3.1.1. ok is false if they have to be written one by one instead.
@@ -120,6 +121,9 @@ func (w *writer) writeWith(x extras, m *wire.Msg, plain []byte, sub *subscriptio
 	}
 	q.CountOut(1, int64(len(out.Payload)))
 	w.counts.Sent[out.QoS]++
+	if out.QoS > 0 {
+		w.conn.resender.start()
+	}
 	full, over = q.Commit(mqttwire.AppendPublish(q.Reserve(size), out, version), size)
 	return true, full, over
 }

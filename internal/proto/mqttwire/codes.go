@@ -43,6 +43,7 @@ const (
 	ReturnUnavailable   = 3
 	ReturnBadUser       = 4
 	ReturnNotAuthorized = 5
+	ReturnWillQoS       = 0x10 // not in the standard; nats-server refuses a will with QoS 2 in this way
 )
 
 // SubackFailure refuses a subscription in MQTT 3.1.1.
@@ -60,6 +61,8 @@ func ReturnCode(code byte) byte {
 		return ReturnUnavailable
 	case CodeBadUser, CodeNotAuthorized, CodeBadAuthMethod:
 		return ReturnNotAuthorized
+	case CodeQoSNotSupported:
+		return ReturnWillQoS
 	}
 	return 0
 }

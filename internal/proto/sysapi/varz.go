@@ -150,14 +150,17 @@ type Unserved struct{}
 
 // MQTTVarz is the port for MQTT clients. It is {} if there is none.
 type MQTTVarz struct {
-	Host              string   `json:"host,omitempty"`
-	Port              int      `json:"port,omitempty"`
-	NoAuthUser        string   `json:"no_auth_user,omitempty"`
-	AuthTimeout       float64  `json:"auth_timeout,omitempty"`
-	TLSMap            bool     `json:"tls_map,omitempty"`
-	TLSTimeout        float64  `json:"tls_timeout,omitempty"`
-	TLSPinnedCerts    []string `json:"tls_pinned_certs,omitempty"`
-	TLSOCSPPeerVerify bool     `json:"tls_ocsp_peer_verify,omitempty"`
+	Host              string        `json:"host,omitempty"`
+	Port              int           `json:"port,omitempty"`
+	NoAuthUser        string        `json:"no_auth_user,omitempty"`
+	AuthTimeout       float64       `json:"auth_timeout,omitempty"`
+	TLSMap            bool          `json:"tls_map,omitempty"`
+	TLSTimeout        float64       `json:"tls_timeout,omitempty"`
+	TLSPinnedCerts    []string      `json:"tls_pinned_certs,omitempty"`
+	TLSOCSPPeerVerify bool          `json:"tls_ocsp_peer_verify,omitempty"`
+	JsDomain          string        `json:"js_domain,omitempty"`
+	AckWait           time.Duration `json:"ack_wait,omitempty"`
+	MaxAckPending     int           `json:"max_ack_pending,omitempty"`
 	// What nats-server does not tell: clients that are connected, persistent sessions without their client, and messages by QoS.
 	Clients      int      `json:"clients,omitempty"`
 	AwaySessions int      `json:"away_sessions,omitempty"`
