@@ -19,6 +19,7 @@ const (
 type Flight struct {
 	Seq     uint64 `json:"s"`
 	State   State  `json:"t,omitempty"`
+	QoS     byte   `json:"q,omitempty"` // with which it was sent; older servers do not store it
 	current bool   // sent on this connection
 	age     ackAge
 }
@@ -91,10 +92,7 @@ func (c *Cursor) Offer(seq uint64) Verdict {
 	if seq < c.next {
 		return Ignore
 	}
-	at, known := len(c.Flights), false
-	if at > 0 && seq <= c.Flights[at-1].Seq {
-		at, known = slices.BinarySearchFunc(c.Flights, seq, func(f Flight, seq uint64) int { return cmp.Compare(f.Seq, seq) })
-	}
+	at, known := c.search(seq)
 	if known && (c.Flights[at].State == Done || c.Flights[at].current) {
 		c.next = seq + 1
 		return Ignore
@@ -111,6 +109,36 @@ func (c *Cursor) Offer(seq uint64) Verdict {
 	}
 	c.Flights = slices.Insert(c.Flights, at, Flight{Seq: seq, current: true})
 	return Send
+}
+
+// search returns the index at which the flight of a message is, or belongs.
+func (c *Cursor) search(seq uint64) (at int, known bool) {
+	switch last := len(c.Flights) - 1; {
+	case last < 0 || seq > c.Flights[last].Seq:
+		return last + 1, false
+	case seq == c.Flights[last].Seq:
+		return last, true
+	}
+	return slices.BinarySearchFunc(c.Flights, seq, func(f Flight, seq uint64) int { return cmp.Compare(f.Seq, seq) })
+}
+
+// KeepQoS returns the QoS with which a message was first sent, so that a changed subscription does not change it. If
+// that is unknown, it records and returns qos.
+func (c *Cursor) KeepQoS(seq uint64, qos byte) byte {
+	at, known := c.search(seq)
+	if !known {
+		return qos
+	}
+	c.Flights[at].QoS = cmp.Or(c.Flights[at].QoS, qos)
+	return c.Flights[at].QoS
+}
+
+// Resuming reports whether an earlier connection has sent messages that have to be sent again.
+func (c *Cursor) Resuming() bool { return c.earlier > 0 }
+
+// Unreceived reports whether any message waits for PUBACK or PUBREC.
+func (c *Cursor) Unreceived() bool {
+	return slices.ContainsFunc(c.Flights, func(f Flight) bool { return f.State == Sent })
 }
 
 // idInUse reports whether an earlier message still has the packet ID that seq needs.

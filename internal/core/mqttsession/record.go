@@ -23,6 +23,7 @@ type Record struct {
 	Expiry   uint32        `json:"expiry,omitempty"`   // seconds from Left until the session expires; 0 means never
 	Floor    uint64        `json:"floor"`              // of the cursor in the log
 	Flights  []Flight      `json:"flights,omitempty"`  // of the cursor in the log
+	Ended    []string      `json:"ended,omitempty"`    // former filters that flights were sent for; older servers ignore them
 	Own      []OwnedFlight `json:"own,omitempty"`      // shared messages that this client must finish
 	Retained []*Replay     `json:"retained,omitempty"` // unfinished replays; older servers ignore them
 }

@@ -14,7 +14,8 @@ type Retained struct {
 // Replay sends retained messages to a new QoS 1 or 2 subscription, as fast as the client acknowledges them.
 type Replay struct {
 	Filter string `json:"filter"`
-	UpTo   uint64 `json:"up_to"` // the newest retained message when the client subscribed
+	UpTo   uint64 `json:"up_to"`          // the newest retained message when the client subscribed
+	Seen   uint64 `json:"seen,omitempty"` // the newest message that was sent with QoS 0, which a reconnect must not repeat
 	Cursor
 	Number     uint64 `json:"-"` // identifies the responses to this replay's requests
 	reading    bool   // a batch has been requested

@@ -320,10 +320,7 @@ func (c *conn) room() int {
 func (c *conn) firstNeeded() uint64 {
 	c.queue.Lock()
 	defer c.queue.Unlock()
-	if c.subs.logged == 0 {
-		return c.groups.FirstNeeded()
-	}
-	return mqttsession.Earliest(c.groups.FirstNeeded(), c.log.FirstNeeded())
+	return mqttsession.Earliest(c.groups.FirstNeeded(), c.log.firstNeeded())
 }
 
 // requestRead sends a direct get to a stream. The responses go to handleResponse.

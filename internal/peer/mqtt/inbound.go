@@ -81,6 +81,7 @@ func (a *acker) handleStored(kind byte, id uint16, ack []byte) (over bool) {
 type qos2Receiver struct {
 	conn *conn
 	mqttsession.Unreleased
+	uncached bool // the stream may have messages of this session that are not in the cache; only the reader uses it
 }
 
 func (r *qos2Receiver) handlePublish(m *mqttwire.Message) error {
@@ -109,6 +110,8 @@ func (r *qos2Receiver) handlePublish(m *mqttwire.Message) error {
 			Topic: bytes.Clone(m.Topic), Payload: bytes.Clone(m.Payload), Props: bytes.Clone(m.Props),
 			QoS: 2, ID: m.ID, Retain: m.Retain,
 		}})
+	default:
+		r.uncached = true
 	}
 	key := strconv.AppendUint([]byte(c.session.key+"."), uint64(m.ID), 10)
 	c.publisher.forwardToStream(mqttstore.QoS2Prefix, key, kindQoS2Held, uint64(m.ID), mqttstore.HeldHeader(m), m.Payload)
@@ -135,6 +138,10 @@ func (r *qos2Receiver) handlePubrel(id uint16) (err error) {
 		h = r.Get(id)
 		stored = h.Stored()
 	})
+	if h == nil && !r.uncached { // anything in the stream is left over from an earlier session
+		c.acker.acknowledgeNow(mqttwire.Pubcomp, id, mqttwire.CodeIDNotFound)
+		return nil
+	}
 	if !stored {
 		if h, err = r.loadMessage(id); err != nil {
 			return err

@@ -2,6 +2,7 @@ package mqtt
 
 import (
 	"bytes"
+	"slices"
 
 	"dunlin/internal/core/mqttsession"
 	"dunlin/internal/core/sublist"
@@ -47,8 +48,9 @@ func (c *conn) AppendRun(run []wire.Msg, s *sublist.Sub, own bool) (taken int, o
 type logReader struct {
 	conn *conn
 	mqttsession.Backlog
-	read uint64 // the number of the latest read; responses to earlier ones are dropped
-	gaps uint64 // the account's possibleGaps when the reader last checked
+	read  uint64   // the number of the latest read; responses to earlier ones are dropped
+	ended []string // former filters, for which the client has unacknowledged messages
+	gaps  uint64   // the account's possibleGaps when the reader last checked
 }
 
 // admitLive reports whether a live message is the next one for the client.
@@ -83,15 +85,18 @@ func (l *logReader) offerMessage(m *wire.Msg, seq uint64, plain []byte, sub *sub
 	var ids []uint32
 	if c.subs.logged > 1 || sub == nil || sub.NoLocal {
 		if sub, ids = c.subs.bestMatch(m.Body[:m.Header], plain, seq, nil); sub == nil {
-			l.Skip(seq)
-			return false, false, false
+			if l.KeepQoS(seq, 0) == 0 {
+				l.Skip(seq)
+				return false, false, false
+			}
+			sub = new(subscription) // the filter has ended, but a delivery that has begun is completed
 		}
 	}
 	verdict := l.Offer(seq, c.freeWindow())
 	if verdict == mqttsession.Ignore || verdict == mqttsession.Wait {
 		return false, false, false
 	}
-	out := mqttwire.Message{QoS: sub.logQoS(m), ID: l.PacketID(seq), Dup: verdict == mqttsession.Resend}
+	out := mqttwire.Message{QoS: l.KeepQoS(seq, sub.logQoS(m)), ID: l.PacketID(seq), Dup: verdict == mqttsession.Resend}
 	if c.client.MayReceive(plain) { // a reload may have changed the permissions
 		taken, full, over = c.writer.writeWith(extras{ids: ids}, m, plain, sub, &out)
 	}
@@ -101,17 +106,45 @@ func (l *logReader) offerMessage(m *wire.Msg, seq uint64, plain []byte, sub *sub
 	return taken, full, over
 }
 
+// wanted reports whether the client has a reason to read the log.
+func (l *logReader) wanted() bool { return l.conn.subs.logged > 0 || l.Resuming() && len(l.ended) > 0 }
+
+// endedMax limits the former filters of a session, which a client could pile up while it withholds an acknowledgement.
+const endedMax = 64
+
+// endFilter notes that a filter no longer reads the log.
+func (l *logReader) endFilter(text string) {
+	if !l.Unreceived() {
+		l.ended = nil
+	} else if len(l.ended) < endedMax && !slices.Contains(l.ended, text) {
+		l.ended = append(l.ended, text)
+	}
+}
+
+// firstNeeded returns the first sequence that the log must keep for the client's filters, or 0.
+func (l *logReader) firstNeeded() uint64 {
+	if l.conn.subs.logged == 0 && (len(l.ended) == 0 || !l.Unreceived()) {
+		return 0
+	}
+	return l.FirstNeeded()
+}
+
 // readBatch requests the next messages of the log, if the client is behind and has room. With only some of a session's
 // filters, it would skip the messages of the others.
 func (l *logReader) readBatch() {
 	c := l.conn
 	room := c.room()
-	if room == 0 || c.subs.logged == 0 || c.session.resuming || !l.StartRead() {
+	if room == 0 || !l.wanted() || c.session.resuming || !l.StartRead() {
 		return
 	}
 	q := mqttstore.BatchRequest{Seq: l.Next(), Batch: min(room, readMax), MaxBytes: mqttstore.ReadBytesMax}
 	for s := range c.subs.all {
 		if s.readsLog() {
+			q.Subjects = s.appendSubjects(q.Subjects, mqttstore.LogPrefix)
+		}
+	}
+	for i := 0; l.Resuming() && i < len(l.ended); i++ {
+		if s, code := parseFilter([]byte(l.ended[i])); code == mqttwire.CodeSuccess {
 			q.Subjects = s.appendSubjects(q.Subjects, mqttstore.LogPrefix)
 		}
 	}
@@ -142,7 +175,7 @@ func (l *logReader) catchUp() {
 	l.conn.client.Settle()
 	l.conn.queue.Lock()
 	defer l.conn.queue.Unlock()
-	l.Behind, l.gaps = l.conn.subs.logged > 0, l.conn.acct.possibleGaps()
+	l.Behind, l.gaps = l.wanted(), l.conn.acct.possibleGaps()
 	l.readBatch()
 }
 

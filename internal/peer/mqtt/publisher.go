@@ -313,7 +313,7 @@ func retainedHeader(m *mqttwire.Message) []byte {
 	}
 	var room [16]byte
 	ttl := append(strconv.AppendUint(room[:0], uint64(max(expiry.Num, 1)), 10), 's')
-	return appendField(mqttwire.AppendHeader(nil, m.QoS, m.Props), jsapi.HdrTTL, ttl)
+	return appendField(mqttwire.AppendMessageHeader(nil, m), jsapi.HdrTTL, ttl)
 }
 
 // appendField adds a field to a complete header, in place.

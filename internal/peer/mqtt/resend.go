@@ -1,6 +1,7 @@
 package mqtt
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -97,18 +98,15 @@ func (r *resender) handleRead(id uint16, m *wire.Msg) (over bool) {
 	switch p, d := c.retained.Current(), c.groups.Deliveries[id]; {
 	case mqttstore.IsStatus(header):
 	case c.log.AwaitsReceipt(id, seq):
-		if sub, _ = c.subs.bestMatch(header, plain, seq, nil); sub != nil {
-			out.QoS = sub.logQoS(m)
-		}
+		sub, _ = c.subs.bestMatch(header, plain, seq, nil) // for the options of a bridge
+		out.QoS = c.log.KeepQoS(seq, 0)
 	case p != nil && p.AwaitsReceipt(id, seq):
-		if sub = c.retained.subscriptionOf(p); sub != nil {
-			plain, out.QoS, out.Retain = mqttstore.StoredSubject(header, mqttstore.RetainedPrefix), sub.retainedQoS(m), true
-		}
+		plain, out.QoS, out.Retain = mqttstore.StoredSubject(header, mqttstore.RetainedPrefix), p.KeepQoS(seq, 0), true
 	case d != nil && d.Seq == seq && !d.Received:
-		sub, out.QoS = new(subscription), d.QoS
+		out.QoS = d.QoS
 	}
 	if out.QoS > 0 && len(plain) > 0 && c.client.MayReceive(plain) {
-		_, _, over = c.writer.writeMessage(m, plain, sub, &out)
+		_, _, over = c.writer.writeMessage(m, plain, cmp.Or(sub, new(subscription)), &out)
 	}
 	return over
 }

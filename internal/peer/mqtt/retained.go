@@ -107,9 +107,10 @@ func (r *retainedReader) offerMessage(p *mqttsession.Replay, s *subscription, m 
 	out := mqttwire.Message{Retain: true, QoS: s.retainedQoS(m)}
 	if !ok || out.QoS == 0 {
 		p.Skip(seq)
+		ok, p.Seen = ok && seq > p.Seen, max(p.Seen, seq)
 	} else {
 		verdict := p.Offer(seq, r.conn.freeWindow())
-		out.ID, out.Dup = p.PacketID(seq), verdict == mqttsession.Resend
+		out.ID, out.QoS, out.Dup = p.PacketID(seq), p.KeepQoS(seq, out.QoS), verdict == mqttsession.Resend
 		ok = verdict == mqttsession.Send || out.Dup
 	}
 	if !ok {

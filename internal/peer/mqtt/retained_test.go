@@ -157,3 +157,23 @@ func TestMQTTRetainedUnsubscribed(t *testing.T) {
 		t.Errorf("got % x, expected % x", got, want)
 	}
 }
+
+// TestRetainedWithQoS0: it keeps its response topic, and does not come again when a replay is resumed.
+func TestRetainedWithQoS0(t *testing.T) {
+	s := testkit.StartMQTT(t, nil)
+	p := join5(t, s.MQTTAddr())
+	publish5(p, 3, "r/1", "first")
+	publish5(p, 1, "r/2", "once", 0x08, "responses")
+	publish5(p, 3, "r/3", "last")
+	m, _ := login{}.connect5(t, s, "m", 0)
+	m.Send(0x82, 0, 1, 0, "r/+", 1)
+	m.Want(0x90, 0, 1, 0, 1)
+	expect(t, m, 5, "first")
+	if got := expect(t, m, 5, "once"); string(got.Props) != string(testkit.Pack(0x08, "responses")) {
+		t.Errorf("the properties are %q", got.Props)
+	}
+	expect(t, m, 5, "last")
+	m, _ = login{}.connect5(t, s, "m", 0)
+	expect(t, m, 5, "first")
+	expect(t, m, 5, "last")
+}

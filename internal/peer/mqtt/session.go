@@ -101,8 +101,9 @@ func (s *session) loadRecord(ctx context.Context, clean bool) (*mqttsession.Reco
 // resume restores the session from r. The CONNACK must be in the queue already.
 func (s *session) resume(r *mqttsession.Record) {
 	c := s.conn
+	c.qos2.uncached = true
 	task.Locked(c.queue, func() {
-		c.log.Floor, c.log.Flights = r.Floor, r.Flights
+		c.log.Floor, c.log.Flights, c.log.ended = r.Floor, r.Flights, r.Ended
 		c.log.Connect(c.window, c.writer.writePubrel)
 		c.retained.Enqueue(r.Retained, c.window, c.writer.writePubrel)
 		c.log.Behind = true // hold messages back until all subscriptions exist, to keep their order
@@ -134,6 +135,9 @@ func (s *session) snapshot(owned []mqttsession.OwnedFlight) *mqttsession.Record 
 	r := &mqttsession.Record{
 		Format: mqttsession.RecordFormat, Client: c.id, User: s.user, Owner: s.owner,
 		Floor: c.log.Floor, Flights: c.log.Flights, Own: owned, Retained: c.retained.Replays,
+	}
+	if c.log.Unreceived() {
+		r.Ended = c.log.ended
 	}
 	for sub := range c.subs.all {
 		f := mqttsession.Filter{Text: string(sub.Text), QoS: sub.QoS, ID: sub.id, NoLocal: sub.NoLocal, RetainAsPublished: sub.RetainAsPublished}
@@ -217,7 +221,7 @@ func (s *session) end() {
 	owned, naks := c.groups.Disconnect(s.persistent)
 	c.acct.notifyConsumers(ackNak, naks...)
 	ended := s.recorded && !s.persistent // the client asked for that in its CONNECT or DISCONNECT
-	acks, holds := c.groups.Acks, !c.qos2.Empty()
+	acks, holds := c.groups.Acks, c.qos2.uncached || !c.qos2.Empty()
 	c.groups.Acks = nil // the response to an earlier save must not send them; they belong to the final record
 	c.queue.Unlock()
 	if ended {
@@ -231,7 +235,7 @@ func (s *session) end() {
 	c.queue.Lock()
 	r := s.snapshot(owned)
 	r.Away, r.Left = true, time.Now().Unix()
-	r.From = mqttsession.Earliest(c.log.FirstNeeded(), mqttsession.FirstOwned(owned))
+	r.From = mqttsession.Earliest(c.log.firstNeeded(), mqttsession.FirstOwned(owned))
 	if s.expiry != neverExpires {
 		r.Expiry = s.expiry
 	}

@@ -65,7 +65,7 @@ func (s *subscription) retainedQoS(m *wire.Msg) byte {
 func (s *subscription) hides(plain []byte) bool { return s.leadingWildcard && plain[0] == '$' }
 
 func (s *subscription) matches(plain []byte) bool {
-	return subject.Matches(plain, s.subj) || s.parent && string(plain) == strings.TrimSuffix(s.subj, ".>")
+	return subject.Matches(plain, s.subj) || s.parent && subject.Matches(plain, strings.TrimSuffix(s.subj, ".>"))
 }
 
 // appendSubjects appends the one or two subjects that the filter has in a stream.
@@ -292,6 +292,9 @@ func (t *subscriptions) setIndex(at int, s *subscription) {
 	defer t.conn.queue.Unlock()
 	if at == len(t.list) {
 		t.list = append(t.list, nil)
+	}
+	if t.list[at].readsLog() && !s.readsLog() {
+		t.conn.log.endFilter(string(t.list[at].Text))
 	}
 	t.count(t.list[at], -1)
 	t.count(s, 1)

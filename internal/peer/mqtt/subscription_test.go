@@ -174,3 +174,33 @@ func TestFilterWithControlCharacter(t *testing.T) {
 	m.Send(0x82, 0, 1, "a\r\nb", 0, "$share/g\x01/a", 0, "a", 0)
 	m.Want(0x90, 0, 1, 0x80, 0x80, 0)
 }
+
+// TestWildcardMatchesParent: +/x/# matches r/x, also among several filters.
+func TestWildcardMatchesParent(t *testing.T) {
+	s := testkit.StartMQTT(t, nil)
+	m := testkit.JoinMQTT(t, s.MQTTAddr(), "m")
+	m.Send(0x82, 0, 1, "+/x/#", 1, "other", 1)
+	m.Want(0x90, 0, 1, 1, 1)
+	publish5(join5(t, s.MQTTAddr()), 2, "r/x", "x")
+	expect(t, m, 4, "x")
+}
+
+// TestDeliveryOutlastsFilter: an unacknowledged message comes again as it was, whatever has become of its filter.
+func TestDeliveryOutlastsFilter(t *testing.T) {
+	s := testkit.StartMQTT(t, nil)
+	p := join5(t, s.MQTTAddr())
+	for name, c := range map[string]struct{ packet, ack []byte }{
+		"ended": {testkit.Packet(0xa2, 0, 2, "ended"), testkit.Packet(0xb0, 0, 2)},
+		"qos0":  {testkit.Packet(0x82, 0, 2, "qos0", 0), testkit.Packet(0x90, 0, 2, 0)},
+		"qos1":  {testkit.Packet(0x82, 0, 2, "qos1", 1), testkit.Packet(0x90, 0, 2, 1)},
+	} {
+		m := lasting(t, s, name, 0)
+		m.Send(0x82, 0, 1, name, 2)
+		m.Want(0x90, 0, 1, 2)
+		publish5(p, 4, name, "x")
+		id := idOf(expect(t, m, 4, "x"))
+		m.Send(int(c.packet[0]), c.packet[2:])
+		m.Want(int(c.ack[0]), c.ack[2:])
+		lasting(t, s, name, 1).Want(0x3c, name, id, []byte("x"))
+	}
+}

@@ -56,10 +56,14 @@ func (m *Message) Header() []byte {
 // AppendMessageHeader is AppendHeader with the retain flag of m.
 func AppendMessageHeader(dst []byte, m *Message) []byte {
 	dst = AppendHeader(dst, m.QoS, m.Props)
-	if m.Retain {
-		dst = append(dst[:len(dst)-len(crlf)], fieldRetain+":1"+crlf+crlf...)
+	if !m.Retain {
+		return dst
 	}
-	return dst
+	dst = append(dst[:len(dst)-len(crlf)], fieldRetain+":1"...)
+	if to, ok := m.Props.Get(ResponseTopic); ok && m.QoS == 0 { // it is stored without its reply subject
+		dst = append(append(dst, crlf+FieldResponse+":"...), to.Data...)
+	}
+	return append(dst, crlf+crlf...)
 }
 
 // PublishedRetain reports whether a message was published with the retain flag.
