@@ -145,6 +145,27 @@ func (s *Store) ReadAll(ctx context.Context, stream, filter string, visit func(R
 	}
 }
 
+// ListConsumers returns the consumers of the log.
+func (s *Store) ListConsumers(ctx context.Context) (all []*jsapi.ConsumerInfo, err error) {
+	for {
+		var page struct {
+			Error     *jsapi.Error
+			Total     int
+			Consumers []*jsapi.ConsumerInfo
+		}
+		if err := s.CallAPI(ctx, "CONSUMER.LIST."+MessagesStream, fmt.Appendf(nil, `{"offset":%d}`, len(all)), &page); err != nil {
+			return nil, err
+		}
+		if page.Error != nil {
+			return nil, page.Error
+		}
+		all = append(all, page.Consumers...)
+		if len(page.Consumers) == 0 || len(all) >= page.Total {
+			return all, nil
+		}
+	}
+}
+
 // ReadSession returns the message that the stream of sessions has for a subject, or a status if it has none.
 func (s *Store) ReadSession(ctx context.Context, subj string) (Response, error) {
 	return s.Request(ctx, s.API+directGet+SessionsStream+"."+subj, nil)

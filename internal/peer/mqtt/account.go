@@ -99,8 +99,9 @@ type accountState struct {
 	prefix  string        // of reply subjects
 
 	prepareMu   task.LongMutex
-	prepared    atomic.Bool // the streams exist
-	sharedStore atomic.Bool // other servers store sessions too
+	foundingMu  task.LongMutex // held while a group without members is ended or created
+	prepared    atomic.Bool    // the streams exist
+	sharedStore atomic.Bool    // other servers store sessions too
 
 	retainedStores mqttstore.Barrier
 	cleaner        cleaner

@@ -55,6 +55,9 @@ type timedFloor struct {
 	at    time.Time
 }
 
+// isSilent reports whether the server with this floor has missed an announcement.
+func (f timedFloor) isSilent() bool { return time.Since(f.at) > tickInterval*3/2 }
+
 // watchCluster subscribes to the log's elections and to the floors of other servers.
 func (cl *cleaner) watchCluster() {
 	a := cl.acct
@@ -148,7 +151,7 @@ func (cl *cleaner) exchangeFloors(first uint64) (floor uint64, purges bool) {
 	task.Locked(&a.mu, func() {
 		for name, f := range cl.floors {
 			floor, purges = min(floor, f.first), purges && a.service.server < name
-			if time.Since(f.at) > tickInterval*3/2 {
+			if f.isSilent() {
 				first = min(first, f.first)
 			}
 		}
@@ -185,26 +188,42 @@ func (cl *cleaner) forgetLostServers(ctx context.Context) {
 	}
 }
 
-// groupFloor lowers first to the first sequence that a group needs. It returns 0 if that is unknown.
+// groupFloor lowers first to the first sequence that a group needs, and ends the groups without members. It returns 0
+// if the sequence is unknown.
 func (cl *cleaner) groupFloor(ctx context.Context, first uint64) uint64 {
-	for offset := 0; ; {
-		var page struct {
-			Total     int
-			Consumers []jsapi.ConsumerInfo
+	a := cl.acct
+	consumers, err := a.store.ListConsumers(ctx)
+	if err != nil {
+		return 0
+	}
+	mayEnd := !cl.missesServer()
+	for _, c := range consumers {
+		if mayEnd && cl.endGroup(ctx, c) {
+			continue
 		}
-		if cl.acct.store.CallAPI(ctx, "CONSUMER.LIST."+mqttstore.MessagesStream, fmt.Appendf(nil, `{"offset":%d}`, offset), &page) != nil {
-			return 0
-		}
-		for i := range page.Consumers {
-			if c := &page.Consumers[i]; c.NumPending > 0 || c.NumAckPending > 0 {
-				first = min(first, c.AckFloor.Stream+1)
-			}
-		}
-		offset += len(page.Consumers)
-		if len(page.Consumers) == 0 || offset >= page.Total {
-			return first
+		if c.NumPending > 0 || c.NumAckPending > 0 {
+			first = min(first, c.AckFloor.Stream+1)
 		}
 	}
+	return first
+}
+
+func (cl *cleaner) endGroup(ctx context.Context, c *jsapi.ConsumerInfo) bool {
+	cl.acct.foundingMu.Lock()
+	defer cl.acct.foundingMu.Unlock()
+	return cl.acct.endIfAbandoned(ctx, c)
+}
+
+// missesServer reports whether a server has fallen silent that is not known to be gone. Its clients may still be there.
+func (cl *cleaner) missesServer() bool {
+	cl.acct.mu.Lock()
+	defer cl.acct.mu.Unlock()
+	for _, f := range cl.floors {
+		if f.isSilent() {
+			return true
+		}
+	}
+	return false
 }
 
 // mayRepeatQoS2 reports whether any client may be publishing with QoS 2.

@@ -121,3 +121,25 @@ func TestReceivedIsNotRedelivered(t *testing.T) {
 		}
 	})
 }
+
+// TestRefusedPullIsNoBusyLoop: a member whose requests fail at once waits for the next tick.
+func TestRefusedPullIsNoBusyLoop(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		group, acc := task.NewGroup("test"), account.New("A")
+		defer group.Close()
+		streams, creates := local.New(acc, group, "", 1), 0
+		streams.Subscribe("$JS.API.CONSUMER.CREATE.>", "", func(*local.Msg) { creates++ })
+		m := &member{conn: idleConn(), name: "g"}
+		m.conn.acct = NewService(group, slog.New(slog.DiscardHandler), "S", Options{}).AddAccount(acc)
+		for want := 1; want <= 2; want++ {
+			m.handleEnd([]byte("409 Consumer Deleted"))
+			m.paused = false // by the response
+			m.handleEnd([]byte("409 Consumer Deleted"))
+			synctest.Wait()
+			if !m.paused || creates != 2*want-1 {
+				t.Fatalf("the member is paused: %v, after %d attempts", m.paused, creates)
+			}
+			m.tick()
+		}
+	})
+}

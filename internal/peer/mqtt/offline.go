@@ -44,7 +44,7 @@ func (o *offlineSession) lowerFrom(seq uint64) {
 	}
 }
 
-// groupInterest is the sink for an offline session's shared subscriptions. It only makes publishers store messages.
+// groupInterest is the sink for subscriptions that only announce a member of a group, or make publishers store its messages.
 type groupInterest struct{}
 
 // Deliver implements sublist.Sink.
@@ -67,6 +67,7 @@ func (a *accountState) addOffline(key string, r *mqttsession.Record, from, unsea
 		var sink sublist.Sink = o
 		if s.shared {
 			sink = groupInterest{}
+			o.subs = append(o.subs, sublist.NewSub(sink, []byte(groupPrefix+groupName(f.Text)), nil, nil))
 		}
 		for _, subj := range s.appendSubjects(nil, mqttstore.RepublishPrefix) {
 			o.subs = append(o.subs, sublist.NewSub(sink, []byte(subj), nil, nil))

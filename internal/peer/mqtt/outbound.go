@@ -25,7 +25,7 @@ func (c *conn) Append(m *wire.Msg, s *sublist.Sub, own bool) (taken, full, over 
 	}
 	switch {
 	case sub == nil || own && sub.NoLocal || sub.hides(plain):
-	case !fromLog && !sub.awaitsLogCopy(m):
+	case !fromLog && !sub.awaitsLogCopy(c.acct, m):
 		return c.writer.writeMessage(m, plain, sub, new(mqttwire.Message))
 	case fromLog && sub.readsLog(): // otherwise a group's consumer delivers it, or the client has lowered the QoS to 0
 		if seq := mqttstore.SeqOf(m.Body[:m.Header]); c.log.admitLive(seq) {

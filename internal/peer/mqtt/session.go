@@ -214,8 +214,13 @@ func (s *session) end() {
 	defer s.claim.release()
 	c.acct.unsubscribe(c.publisher.replies)
 	for sub := range c.subs.all {
-		sub.member.leaveGroup()
+		sub.member.stopPulling()
 	}
+	defer func() { // only now, when a persistent session is known to be offline, or its groups could end
+		for sub := range c.subs.all {
+			sub.member.leaveGroup()
+		}
+	}()
 	c.queue.Lock()
 	s.persistent = s.persistent && !s.removed
 	owned, naks := c.groups.Disconnect(s.persistent)

@@ -2,12 +2,10 @@ package mqtt
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"time"
 
 	"dunlin/internal/core/mqttsession"
-	"dunlin/internal/core/sublist"
 	"dunlin/internal/engine/mqttstore"
 	"dunlin/internal/proto/jsapi"
 	"dunlin/internal/proto/mqttwire"
@@ -15,11 +13,8 @@ import (
 )
 
 const (
-	groupIdle     = 5 * time.Minute // a group of clean sessions is removed this long after its last member left
-	groupAckWait  = time.Minute     // a member that is silent for this long has crashed
+	groupAckWait  = time.Minute // a member that is silent for this long has crashed
 	deniedStep    = 100 * time.Millisecond
-	pullWait      = 4 * time.Minute
-	pullBatch     = 256
 	ackNak        = "-NAK"
 	ackInProgress = "+WPI"
 	ackDone       = "+ACK"
@@ -33,71 +28,6 @@ type sharedGroups struct {
 	mqttsession.Shared
 }
 
-// member is a connection's membership in one group.
-type member struct {
-	conn        *conn
-	sub         *sublist.Sub // to inbox
-	inbox       string
-	pullSubject string
-	subj, group []byte // that the user must be allowed to subscribe to
-	requested   int    // messages that the open pull request may still deliver
-	ended       bool
-}
-
-// joinGroup creates the consumer for s if necessary, and starts pulling. The reader calls it without the lock.
-func (g *sharedGroups) joinGroup(s *subscription) error {
-	c, name := g.conn, "share_"+mqttsession.Key("", string(s.Text))
-	req := jsapi.CreateConsumerRequest{Stream: mqttstore.MessagesStream, Action: jsapi.CreateOrUpdate, Config: jsapi.ConsumerConfig{
-		Durable: name, Name: name, DeliverPolicy: jsapi.DeliverNew, AckPolicy: jsapi.AckExplicit, AckWait: groupAckWait,
-		MaxDeliver: -1, FilterSubject: mqttstore.LogPrefix + s.subj, MaxAckPending: -1, Description: "MQTT: " + string(s.Text),
-	}}
-	if s.parent {
-		req.Config.FilterSubjects, req.Config.FilterSubject = s.appendSubjects(nil, mqttstore.LogPrefix), ""
-	}
-	if !c.session.persistent {
-		req.Config.InactiveThreshold, req.Action = groupIdle, jsapi.CreateOnly
-	}
-	var got struct{ Error *jsapi.Error }
-	if err := c.acct.store.CallAPI(c.client.Context(), "CONSUMER.CREATE."+mqttstore.MessagesStream+"."+name, mqttstore.EncodeJSON(&req), &got); err != nil {
-		return err
-	}
-	if got.Error != nil && !errors.Is(got.Error, jsapi.ErrConsumerAlreadyExists) {
-		return got.Error
-	}
-	m := &member{conn: c, pullSubject: c.acct.store.API + "CONSUMER.MSG.NEXT." + mqttstore.MessagesStream + "." + name}
-	m.subj, m.group = []byte(s.subj), s.group
-	m.inbox = pullPrefix + c.acct.service.server + "." + c.cid + "." + name
-	m.sub = c.acct.subscribe(m, m.inbox)
-	c.queue.Lock()
-	defer c.queue.Unlock()
-	s.member = m
-	m.pullMessages()
-	return nil
-}
-
-// leaveGroup stops receiving from the group. m may be nil. The reader calls it without the lock.
-func (m *member) leaveGroup() {
-	if m == nil {
-		return
-	}
-	m.conn.queue.Lock()
-	m.ended = true
-	m.conn.queue.Unlock()
-	m.conn.acct.unsubscribe(m.sub)
-}
-
-// pullMessages requests as many messages as the client accepts, unless a request is open. m may be nil.
-func (m *member) pullMessages() {
-	if m == nil || m.ended || m.requested > 0 || !m.conn.mayReceive(m.subj, m.group) {
-		return
-	}
-	m.requested = min(m.conn.room(), pullBatch)
-	if m.requested > 0 {
-		body := fmt.Appendf(nil, `{"batch":%d,"expires":%d}`, m.requested, pullWait)
-		m.conn.acct.client.Request(m.pullSubject, m.inbox, nil, body)
-	}
-}
-
 func (g *sharedGroups) pullAll() {
 	if g.conn.subs.grouped == 0 {
 		return
@@ -105,29 +35,6 @@ func (g *sharedGroups) pullAll() {
 	for s := range g.conn.subs.all {
 		s.member.pullMessages()
 	}
-}
-
-// Deliver implements sublist.Sink.
-func (m *member) Deliver(run []wire.Msg, _ *sublist.Sub, b *sublist.Batch) int {
-	c, over := m.conn, false
-	c.queue.Lock()
-	if c.queue.Closing() || m.ended {
-		c.queue.Unlock()
-		return 0
-	}
-	sub := c.subs.find(func(s *subscription) bool { return s.member == m })
-	for i := range run {
-		if msg := &run[i]; mqttstore.IsStatus(msg.Body[:msg.Header]) {
-			m.requested = 0 // the pull request has ended
-		} else {
-			m.requested = max(m.requested-1, 0)
-			over = c.groups.deliverMessage(msg, sub) || over
-		}
-	}
-	m.pullMessages()
-	c.flushAfter(b)
-	c.unlock(over)
-	return len(run)
 }
 
 // deliverMessage sends the client a message from a consumer, or returns it to the group. sub may be nil.
@@ -139,6 +46,10 @@ func (g *sharedGroups) deliverMessage(m *wire.Msg, sub *subscription) (over bool
 	}
 	if sub == nil || c.room() == 0 {
 		c.acct.notifyConsumers(ackNak, ack)
+		return false
+	}
+	if sub.hides(plain) { // the consumer has the same filter, but does not know this rule
+		c.acct.notifyConsumers(ackDone, ack)
 		return false
 	}
 	if !c.mayReceive(plain, sub.group) { // it waits longer each time, or it would circle while no member may have it
@@ -214,7 +125,9 @@ func (g *sharedGroups) tick() {
 			g.conn.acct.notifyConsumers(ackInProgress, d.Ack)
 		}
 	}
-	g.pullAll()
+	for s := range g.conn.subs.all {
+		s.member.tick()
+	}
 }
 
 // notifyConsumers sends one kind of acknowledgement to each subject, without waiting for a confirmation.

@@ -10,6 +10,7 @@ const (
 	responsePrefix = "$MQTT.to."    // see appendReply
 	replyPrefix    = "$MQTT.reply." // see replySink
 	pullPrefix     = "$MQTT.pull."  // a server, a connection and a consumer
+	groupPrefix    = "$MQTT.group." // the name of a group; nothing is published there
 	takeoverPrefix = "$MQTT.take."  // a session key; see claim
 	floorPrefix    = "$MQTT.needs." // a server; the payload is the first sequence that the server needs
 )

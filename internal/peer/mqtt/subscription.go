@@ -24,6 +24,7 @@ type subscription struct {
 	leadingWildcard bool
 	shared          bool
 	member          *member // set if the subscription is shared and has QoS 1 or 2
+	presence        string  // where members with QoS 1 or 2 announce themselves, if the subscription is shared and has QoS 0
 	since           uint64  // messages of the log up to this sequence are older than the subscription
 	scan            mqttsession.Scan
 	user            *authn.Identity // whose permissions allowed it
@@ -38,13 +39,14 @@ const (
 // readsLog reports whether the client gets messages of the log directly, rather than through a group. s may be nil.
 func (s *subscription) readsLog() bool { return s != nil && s.QoS > 0 && !s.shared }
 
-// awaitsLogCopy reports whether the client gets the stored copy of m instead of m itself.
-func (s *subscription) awaitsLogCopy(m *wire.Msg) bool {
-	if s.QoS == 0 {
+// awaitsLogCopy reports whether the stored copy of m is delivered instead of m itself. In a group, that goes to a member
+// with QoS 1 or 2 if there is one. a may be nil.
+func (s *subscription) awaitsLogCopy(a *accountState, m *wire.Msg) bool {
+	if s.QoS == 0 && s.presence == "" {
 		return false
 	}
 	qos, _ := mqttwire.PublishedQoS(m.Body[:m.Header])
-	return qos > 0
+	return qos > 0 && (s.QoS > 0 || a.account.Subs.HasLiteral(s.presence, ""))
 }
 
 // logQoS returns the QoS with which a message of the log is sent.
@@ -217,6 +219,8 @@ func (t *subscriptions) addFilter(f *mqttwire.Filter, id uint32, since uint64) b
 	s.Text = bytes.Clone(f.Text)
 	if c.acct == nil {
 		s.QoS = 0
+	} else if s.shared && s.QoS == 0 {
+		s.presence = groupPrefix + groupName(string(s.Text))
 	}
 	at, known := t.indexes[string(f.Text)]
 	hadQoS := known && t.list[at].QoS > 0
@@ -227,6 +231,10 @@ func (t *subscriptions) addFilter(f *mqttwire.Filter, id uint32, since uint64) b
 		at, t.free = t.free[n-1], t.free[:n-1]
 	} else {
 		at = len(t.list)
+	}
+	if s.QoS == 0 {
+		s.member.leaveGroup()
+		s.member = nil
 	}
 	if s.readsLog() && !hadQoS && !c.session.resuming {
 		s.since = c.log.skipExisting()

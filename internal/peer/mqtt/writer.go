@@ -50,7 +50,7 @@ func (w *writer) writeRun(run []wire.Msg, sub *subscription) (taken int, ok bool
 	q, limit := w.conn.queue, 0
 	for i := range run {
 		m := &run[i]
-		if sub.awaitsLogCopy(m) {
+		if sub.awaitsLogCopy(w.conn.acct, m) {
 			return 0, false
 		}
 		limit += publishRoom + len(m.Subject) + len(m.Body) - m.Header
