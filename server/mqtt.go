@@ -100,7 +100,7 @@ func (p *mqttPort) open(opts *Options) error { return p.bind(opts.MQTT.Host, opt
 // listen accepts MQTT clients.
 func (p *mqttPort) listen(opts *Options) error {
 	o := &opts.MQTT
-	store := mqttstore.Options{Last: p.streams.lastSequence, Timeout: o.APITimeout}
+	store := mqttstore.Options{Last: p.streams.lastSequence, Timeout: o.APITimeout, Serves: p.servesStreams}
 	if !opts.JetStream {
 		store.Domain = o.Domain
 	}
@@ -123,6 +123,12 @@ func (p *mqttPort) listen(opts *Options) error {
 		h.welcome(mqtt.New(nc, h.clients.nextID(), client.MQTT, h, h.group, &h.limits))
 	})
 	return nil
+}
+
+// servesStreams reports whether this server has streams, and no nats-server of its cluster answers in its place.
+func (p *mqttPort) servesStreams() bool {
+	e := p.streams.engine.Load()
+	return e != nil && e.Neighbour() == nil
 }
 
 // admitWebSocket serves w as an MQTT client, unless the limit is reached.

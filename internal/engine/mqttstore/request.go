@@ -117,6 +117,7 @@ func (s *Store) CallAPI(ctx context.Context, call string, body []byte, out any) 
 
 // StoreMessage publishes a message to a stream and waits until it is stored.
 func (s *Store) StoreMessage(ctx context.Context, subj string, header, body []byte) error {
+	s.InletOf([]byte(subj)).Wait(s.group.Context())
 	_, ack, err := s.exchange(ctx, s.Writer, subj, header, body, 0)
 	if err == nil && StoreFailed(ack.Body) {
 		err = fmt.Errorf("storing to %s failed: %w: %s", subj, ErrRefused, ack.Body)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"dunlin/internal/base/task"
@@ -14,6 +15,8 @@ import (
 
 // Options are the same for all accounts of a server.
 type Options struct {
+	// Serves reports whether this server answers the JetStream API of accounts that have streams. It may be nil.
+	Serves  func() bool
 	Domain  string        // of the streams; "" for those that answer without one
 	Timeout time.Duration // for a response; 0 means DefaultTimeout
 	// Last returns a stream's newest sequence, or 0 if it never had a message. ok is false if only another server knows.
@@ -32,8 +35,11 @@ type Store struct {
 	account *account.Account
 	options *Options
 	reader  *local.Client // for reads, so that they do not wait until the publishes of Writer are stored
+	group   *task.Group
 	reply   func(n uint64) []byte
 
+	ownsStreams               atomic.Bool // the streams are in this server's cluster
+	inlets                    [3]Inlet
 	lastMessage, lastRetained lastSeqQuery
 
 	mu            sync.Mutex // guards the rest
@@ -46,9 +52,11 @@ type Store struct {
 // New returns the store of acc. reply returns the reply subject for a number; the caller subscribes to these subjects,
 // and passes their messages to HandleResponse.
 func New(acc *account.Account, group *task.Group, reply func(n uint64) []byte, o *Options) *Store {
-	return &Store{
+	s := &Store{
 		Writer: local.New(acc, group, "", rand.Uint64()), reader: local.New(acc, group, "", rand.Uint64()),
-		API: jsapi.Prefix(o.Domain), Timeout: cmp.Or(o.Timeout, DefaultTimeout), account: acc, options: o, reply: reply,
+		API: jsapi.Prefix(o.Domain), Timeout: cmp.Or(o.Timeout, DefaultTimeout), account: acc, options: o, group: group, reply: reply,
 		requests: map[uint64]*pendingRequest{}, parcels: map[uint64]*Parcel{},
 	}
+	s.initInlets()
+	return s
 }

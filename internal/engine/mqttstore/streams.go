@@ -54,6 +54,7 @@ func (s *Store) Prepare(ctx context.Context, replicas int) error {
 	if !s.hasAPI() {
 		return ErrNoStreams
 	}
+	s.ownsStreams.Store(s.servesAPI())
 	wanted := replicas
 	if wanted == 0 && s.account.Servers != nil {
 		wanted = 3
@@ -68,7 +69,16 @@ func (s *Store) Prepare(ctx context.Context, replicas int) error {
 			return err
 		}
 	}
+	for i := range s.inlets {
+		s.inlets[i].MustWait() // notes the leaders that are there
+	}
 	return nil
+}
+
+// servesAPI reports whether this server itself answers the account's JetStream API.
+func (s *Store) servesAPI() bool {
+	return s.options.Serves != nil && s.options.Serves() &&
+		s.account.Subs.Below([]byte(strings.TrimSuffix(s.API, ".")), func(sub *sublist.Sub) bool { return sub.Kind.Local() })
 }
 
 // hasAPI reports whether a server answers the JetStream API, as opposed to a client that watches it with a wildcard.

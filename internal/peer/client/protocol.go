@@ -170,25 +170,21 @@ func (c *Client) Repeat(m *wire.Msg) {
 }
 
 // Forward publishes m, which may be kept until the batch ends, on behalf of the server: permissions and mappings do
-// not count. Only the reader may call it.
-func (c *Client) Forward(m *wire.Msg) {
+// not count. hit is from the Publisher's latest Lookup. Only the reader may call it.
+func (c *Client) Forward(m *wire.Msg, hit *sublist.Hit) {
 	c.alike = false
-	if c.pub == nil {
-		c.publisher()
-	}
 	if c.batch.untold {
 		c.tellBatch()
 	}
-	c.pub.Publish(m, c.pub.Lookup(m.Subject), true)
+	c.pub.Publish(m, hit, true)
 }
 
-// Wanted reports whether anybody has subscribed to subj. Only the reader may call it.
-func (c *Client) Wanted(subj []byte) bool {
+// Publisher is what the client publishes with. Only the reader may use it.
+func (c *Client) Publisher() *broker.Publisher {
 	if c.pub == nil {
 		c.publisher()
 	}
-	hit := c.pub.Lookup(subj)
-	return len(hit.Plain)+len(hit.Groups)+len(hit.Peers)+len(hit.Beyond)+len(hit.Across) > 0
+	return c.pub
 }
 
 // Wrote notes that something is in the client's queue that is to go out when the batch ends. Only the reader may call it.

@@ -40,6 +40,8 @@ func (o *Overflow) Refuse(c *Conn, m *wire.Msg, b *sublist.Batch, name func() st
 
 // isForSessions reports whether subj carries stored messages to MQTT sessions, live or in response to a read. A
 // connection must not drop those and stay open: the other server only looks for missing ones after a new connection.
+// Without the acknowledgement of a shared subscription, a second member would get the message.
 func isForSessions(subj []byte) bool {
-	return bytes.HasPrefix(subj, []byte("$MQTT.sub.")) || bytes.HasPrefix(subj, []byte("$MQTT.to."))
+	return bytes.HasPrefix(subj, []byte("$MQTT.sub.")) || bytes.HasPrefix(subj, []byte("$MQTT.to.")) ||
+		bytes.HasPrefix(subj, []byte("$JS.ACK.")) && bytes.Contains(subj, []byte(".$MQTT_msgs."))
 }

@@ -1,6 +1,7 @@
 package mqtt_test
 
 import (
+	"fmt"
 	"slices"
 	"testing"
 	"time"
@@ -144,4 +145,34 @@ func TestMQTTLameDuck(t *testing.T) {
 	}
 	m.Closed()
 	<-done
+}
+
+// TestPublishDuringHandOver: while the streams change their leaders on purpose, as in a rolling restart, a publisher
+// keeps its connection, and each message is stored once and in order.
+func TestPublishDuringHandOver(t *testing.T) {
+	t.Parallel()
+	n := servertest.RunCluster(t, &server.Options{MQTT: server.MQTT{Host: "127.0.0.1", Port: -1}})
+	s := &testkit.Server{Server: n[0]}
+	sub := subscribe(lasting(t, s, "sub", 0), "q", 1)
+	p, nc := lasting(t, s, "pub", 0), testkit.Connect(t, s)
+	js := testkit.Must[jetstream.JetStream](t)(jetstream.New(nc))
+	sent := 0
+	for _, name := range []string{"$MQTT_msgs", "$MQTT_rmsgs", "$MQTT_msgs", "$MQTT_rmsgs"} {
+		leader := func() string {
+			return testkit.Must[jetstream.Stream](t)(js.Stream(t.Context(), name)).CachedInfo().Cluster.Leader
+		}
+		before := leader()
+		if err := nc.PublishRequest("$JS.API.STREAM.LEADER.STEPDOWN."+name, "ignored", nil); err != nil {
+			t.Fatal(err)
+		}
+		testkit.Eventually(t, name+" has another leader", func() bool {
+			for range 20 {
+				sent++
+				p.Send(0x33, "q", 0, 1, fmt.Append(nil, sent))
+				p.Want(0x40, 0, 1)
+				sub.Send(0x40, idOf(expect(t, sub, 4, fmt.Sprint(sent))))
+			}
+			return leader() != before
+		})
+	}
 }

@@ -250,7 +250,7 @@ func (c *conn) tick(newLeader bool) {
 		c.queue.Unlock()
 		return
 	}
-	stuck := c.acker.Tick(newLeader)
+	stuck := !c.publisher.waiting.Load() && c.acker.Tick(newLeader)
 	if c.session.Tick() {
 		c.session.beginSave()
 	}

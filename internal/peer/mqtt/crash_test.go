@@ -11,6 +11,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/nats-io/nats.go"
+
 	"dunlin/internal/base/disk"
 	"dunlin/internal/engine/jetstream"
 	"dunlin/internal/engine/journal"
@@ -120,6 +122,18 @@ func (c *simulated) connect(number int, parts ...any) *testkit.MQTT {
 		c.t.Fatalf("the answer to CONNECT is % x", got)
 	}
 	return m
+}
+
+// Dial implements nats.CustomDialer.
+func (c *simulated) Dial(_, address string) (net.Conn, error) {
+	return c.clients.Dial(c.t.Context(), address)
+}
+
+// dial connects a NATS client to the server with a number.
+func (c *simulated) dial(number int) *nats.Conn {
+	nc := testkit.Must[*nats.Conn](c.t)(nats.Connect(fmt.Sprintf("127.0.0.%d:4222", number), nats.SetCustomDialer(c), nats.SkipHostLookup(), nats.NoReconnect()))
+	c.t.Cleanup(nc.Close)
+	return nc
 }
 
 // TestUnreleasedOfExpiredSession: an unreleased QoS 2 message lasts as long as its session, and not much longer.

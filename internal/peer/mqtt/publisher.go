@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 
 	"dunlin/internal/base/bufpool"
 	"dunlin/internal/base/task"
@@ -43,7 +44,8 @@ type publisher struct {
 	subj       []byte            // of the previous message; points into scratch
 	replies    *sublist.Sub      // for replies to requests with correlation data
 	responses  responseGrant
-	received   [3]uint32 // messages in this batch, by QoS
+	waiting    atomic.Bool // for the leader of a stream; any goroutine may ask
+	received   [3]uint32   // messages in this batch, by QoS
 }
 
 func (p *publisher) handlePublish(packet mqttwire.Packet) error {
@@ -227,7 +229,7 @@ func (p *publisher) needsLog(subj []byte) bool {
 	if p.conn.acct.clustered() {
 		return true
 	}
-	return p.conn.client.Wanted(append(append(p.scratch[len(p.scratch):], mqttstore.RepublishPrefix...), subj...))
+	return !p.conn.client.Publisher().Lookup(append(append(p.scratch[len(p.scratch):], mqttstore.RepublishPrefix...), subj...)).Empty()
 }
 
 // storeRetained stores m as the retained message of its subject. An empty message replaces that and then expires.
@@ -251,7 +253,24 @@ func (p *publisher) forwardToStream(prefix string, subj []byte, kind byte, n uin
 	if fits {
 		p.scratch = p.scratch[:min(len(p.scratch)+len(buf), cap(p.scratch))]
 	}
-	p.conn.client.Forward(&out)
+	p.conn.client.Forward(&out, p.findStream(to))
+}
+
+// findStream returns the subscribers of a subject of the streams. If the leader is changing, it waits for the new one,
+// and the client waits with it.
+func (p *publisher) findStream(subj []byte) *sublist.Hit {
+	c := p.conn
+	pub, inlet := c.client.Publisher(), c.acct.store.InletOf(subj)
+	if !inlet.MustWait() {
+		if hit := pub.Lookup(subj); !inlet.MustWait() { // the leader may have left just before the lookup
+			return hit
+		}
+	}
+	pub.FlushAll()
+	p.waiting.Store(true)
+	inlet.Wait(c.client.Context())
+	p.waiting.Store(false)
+	return pub.Lookup(subj)
 }
 
 // reserveScratch makes room for n bytes, if necessary by delivering the messages in scratch.

@@ -2,8 +2,11 @@ package mqtt
 
 import (
 	"bytes"
+	"context"
 	"errors"
+	"fmt"
 	"math/rand/v2"
+	"sync"
 	"time"
 
 	"dunlin/internal/engine/broker"
@@ -53,16 +56,60 @@ func (c *conn) publishWill(w *mqttwire.Message) error {
 		return err
 	}
 	subj, _, err := c.publisher.publishMessage(w)
-	if len(subj) == 0 {
-		return err
+	if len(subj) > 0 && c.acct != nil {
+		subj = bytes.Clone(subj) // the next lookup may overwrite it
+		c.storeWill(c.client.Publisher(), w, subj, w.QoS > 0 && c.publisher.needsLog(subj))
+	}
+	return err
+}
+
+const (
+	willWait     = 2 * time.Second // of a session for its will, within the time that a takeover allows
+	willLifetime = 5 * time.Minute // how long a will is repeated while the streams do not confirm it
+)
+
+// storeWill sends a published will to the streams, and waits for them. The client's next connection waits too, so what
+// it publishes, such as "online", follows the will. An unconfirmed will is repeated until the client is back.
+func (c *conn) storeWill(pub *broker.Publisher, w *mqttwire.Message, subj []byte, logged bool) {
+	a, waits := c.acct, 0
+	answered := make(chan struct{}, 2)
+	ctx, cancel := context.WithTimeout(context.Background(), willWait)
+	defer cancel()
+	send := func(prefix string, header []byte, done func()) {
+		p := &mqttstore.Parcel{Subject: prefix + string(subj), Header: header, Body: w.Payload, Lifetime: willLifetime, Obsolete: c.isBack}
+		p.Answered = sync.OnceFunc(func() {
+			done()
+			answered <- struct{}{}
+		})
+		var m wire.Msg
+		m.Compose(nil, []byte(p.Subject), a.store.Track(p), header, w.Payload)
+		m.Copied = true
+		pub.Publish(&m, pub.Lookup(m.Subject), false)
+		if a.store.InletOf(m.Subject).HasLeader() {
+			waits++
+		}
 	}
 	if w.Retain {
-		c.publisher.storeRetained(w, subj)
+		n := a.retainedStores.Add()
+		send(mqttstore.RetainedPrefix, retainedHeader(w), func() { a.retainedStores.MarkStored(n) })
 	}
-	if w.QoS > 0 && c.publisher.needsLog(subj) {
-		c.publisher.forwardToStream(mqttstore.LogPrefix, subj, kindRequest, 0, c.publisher.logHeader(w, nil), w.Payload)
+	if logged { // the ID keeps a repetition out of the log
+		send(mqttstore.LogPrefix, c.publisher.logHeader(w, fmt.Appendf(nil, "will-%s-%s", a.service.server, c.cid)), func() {})
 	}
-	return nil
+	pub.FlushAll()
+	for range waits {
+		_ = wait(ctx, answered) // after a timeout, the cleaner repeats the will
+	}
+}
+
+// isBack reports whether the client of a connection that has ended has another one.
+func (c *conn) isBack() bool {
+	select {
+	case <-c.session.claim.done:
+		return c.acct.isConnected(c.session.key)
+	default:
+		return false
+	}
 }
 
 func (c *conn) scheduleWill(w *mqttwire.Message, seconds uint32) {
@@ -114,14 +161,8 @@ func (c *conn) publishDelayed(w *mqttwire.Message) error {
 	if !c.client.MayPublish(m.Subject) {
 		return errWillDenied
 	}
-	name := string(m.Subject)
+	subj = bytes.Clone(m.Subject)
 	pub.Publish(&m, pub.Lookup(m.Subject), false)
-	pub.FlushAll()
-	if w.Retain {
-		a.client.Publish(mqttstore.RetainedPrefix+name, "", retainedHeader(w), w.Payload)
-	}
-	if w.QoS > 0 {
-		a.client.Publish(mqttstore.LogPrefix+name, "", header, w.Payload)
-	}
+	c.storeWill(pub, w, subj, w.QoS > 0)
 	return nil
 }
