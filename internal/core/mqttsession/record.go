@@ -5,6 +5,7 @@ import (
 	"encoding/base32"
 	"encoding/json"
 	"fmt"
+	"slices"
 )
 
 // RecordFormat is the version of records. docs/storage.md describes them.
@@ -57,6 +58,20 @@ func ParseRecord(body []byte) (*Record, error) {
 		return nil, fmt.Errorf("the session has format %d, which only a newer version of the server reads", r.Format)
 	}
 	return r, nil
+}
+
+// Rewind adapts the record to a log that ends at last, and reports whether it had been further. That happens if the log
+// was restored from an older backup, or removed. The session would otherwise take new messages for finished ones.
+func (r *Record) Rewind(last uint64) (changed bool) {
+	lower := func(seq *uint64) { changed, *seq = changed || *seq > last, min(*seq, last) }
+	lower(&r.Floor)
+	for i := range r.Filters {
+		lower(&r.Filters[i].Since)
+	}
+	before := len(r.Flights) + len(r.Own)
+	r.Flights = slices.DeleteFunc(r.Flights, func(f Flight) bool { return f.Seq > last })
+	r.Own = slices.DeleteFunc(r.Own, func(f OwnedFlight) bool { return f.Seq > last })
+	return changed || len(r.Flights)+len(r.Own) < before
 }
 
 // Saves decides when a connected client's record is stored. One save runs at a time, and a packet that confirms a

@@ -125,6 +125,23 @@ func (s *Store) StoreMessage(ctx context.Context, subj string, header, body []by
 	return err
 }
 
+// Replace is StoreMessage in place of the subject's message with a sequence, or of none if that is 0. If the subject
+// has a newer message, that stays, which is no error.
+func (s *Store) Replace(ctx context.Context, subj string, seq uint64, header, body []byte) error {
+	header = wire.SetField(nil, header, jsapi.HdrExpectedSubjSeq, strconv.AppendUint(nil, seq, 10))
+	s.InletOf([]byte(subj)).Wait(ctx)
+	_, ack, err := s.exchange(ctx, s.Writer, subj, header, body, 0)
+	if err != nil || !StoreFailed(ack.Body) {
+		return err
+	}
+	var got struct{ Error *jsapi.Error }
+	if json.Unmarshal(ack.Body, &got) == nil && got.Error != nil &&
+		(errors.Is(got.Error, jsapi.ErrStreamWrongLastSequence) || errors.Is(got.Error, jsapi.ErrStreamWrongLastSequenceConstant)) {
+		return nil
+	}
+	return fmt.Errorf("storing to %s failed: %w: %s", subj, ErrRefused, ack.Body)
+}
+
 // ReadBatch returns the next messages of a stream, or none at its end.
 func (s *Store) ReadBatch(ctx context.Context, stream string, q *BatchRequest) ([]Response, error) {
 	list, end, err := s.exchange(ctx, s.reader, s.API+directGet+stream, nil, EncodeJSON(q), q.Batch)

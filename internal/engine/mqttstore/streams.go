@@ -31,8 +31,8 @@ const (
 // DuplicateWindow is how long a QoS 2 message that is repeated after a crash is recognised.
 const DuplicateWindow = time.Hour
 
-// createTries is how often the creation of a stream is attempted when there is no response.
-const createTries = 3
+// callTries is how often a call about a stream is made when there is no response.
+const callTries = 3
 
 // streamConfigs returns the configurations of the three streams.
 func streamConfigs(replicas int) []jsapi.StreamConfig {
@@ -49,30 +49,84 @@ func streamConfigs(replicas int) []jsapi.StreamConfig {
 	return []jsapi.StreamConfig{messages, retained, sessions}
 }
 
-// Prepare creates the streams that do not exist. With 0 replicas, a cluster gets one for each server, up to three.
+// Prepare creates the streams that do not exist, and converts those of nats-server. Otherwise an existing stream keeps
+// its configuration, which an operator may have changed. With 0 replicas, a cluster gets one for each server, up to three.
 func (s *Store) Prepare(ctx context.Context, replicas int) error {
 	if !s.hasAPI() {
 		return ErrNoStreams
 	}
 	s.ownsStreams.Store(s.servesAPI())
+	existing, err := s.findStreams(ctx) // first all of them, so that nothing is created in the way of a migration
+	if err != nil {
+		return err
+	}
+	if err := s.retireForeignHeld(ctx, existing[foreignHeldStream]); err != nil {
+		return err
+	}
 	wanted := replicas
 	if wanted == 0 && s.account.Servers != nil {
 		wanted = 3
 	}
 	for _, c := range streamConfigs(wanted) {
-		err := s.createStream(ctx, &c)
-		for replicas == 0 && c.Replicas > 1 && errors.As(err, new(*jsapi.Error)) {
-			c.Replicas-- // the cluster has too few servers
-			err = s.createStream(ctx, &c)
+		if have := existing[c.Name]; have != nil {
+			err = s.convertStream(ctx, have, &c)
+		} else {
+			err = s.createStream(ctx, &c, replicas == 0)
 		}
 		if err != nil {
-			return err
+			return fmt.Errorf("stream %s: %w", c.Name, err)
 		}
 	}
 	for i := range s.inlets {
 		s.inlets[i].MustWait() // notes the leaders that are there
 	}
 	return nil
+}
+
+// Exists reports whether Prepare would have no stream to create.
+func (s *Store) Exists(ctx context.Context) bool {
+	existing, err := s.findStreams(ctx)
+	return err == nil && existing[MessagesStream] != nil && existing[RetainedStream] != nil && existing[SessionsStream] != nil
+}
+
+// findStreams returns the configurations of the existing streams, by name. It fails if one of them is being moved.
+func (s *Store) findStreams(ctx context.Context) (map[string]*jsapi.StreamConfig, error) {
+	existing := map[string]*jsapi.StreamConfig{}
+	for _, name := range [...]string{MessagesStream, RetainedStream, SessionsStream, foreignHeldStream} {
+		c, err := s.callStreamAPI(ctx, "STREAM.INFO."+name, nil)
+		switch {
+		case errors.Is(err, jsapi.ErrStreamNotFound):
+		case err != nil:
+			return nil, fmt.Errorf("stream %s: %w", name, err)
+		case !slices.ContainsFunc(c.Subjects, func(subj string) bool { return strings.HasPrefix(subj, "$MQTT.") }):
+			return nil, fmt.Errorf("the stream %s does not have its subjects, as during dunlin migrate; finish the migration, and connect to the new side", name)
+		default:
+			existing[name] = c
+		}
+	}
+	return existing, nil
+}
+
+// callStreamAPI makes a call that can be repeated, and returns the stream's configuration.
+func (s *Store) callStreamAPI(ctx context.Context, call string, body []byte) (_ *jsapi.StreamConfig, err error) {
+	var got struct {
+		Error  *jsapi.Error
+		Config jsapi.StreamConfig
+	}
+	for range callTries { // a cluster may have no leader yet
+		if err = s.CallAPI(ctx, call, body, &got); !errors.Is(err, context.DeadlineExceeded) {
+			break
+		}
+	}
+	switch {
+	case err != nil:
+		return nil, err
+	case got.Error == nil:
+		return &got.Config, nil
+	case errors.Is(got.Error, jsapi.ErrNotEnabledForAccount), errors.Is(got.Error, jsapi.ErrNotEnabled):
+		return nil, ErrNoStreams
+	}
+	return nil, got.Error
 }
 
 // servesAPI reports whether this server itself answers the account's JetStream API.
@@ -92,33 +146,19 @@ func (s *Store) hasAPI() bool {
 	return len(r.Across)+len(r.Groups) > 0 || slices.ContainsFunc(subs, func(sub *sublist.Sub) bool { return strings.HasPrefix(sub.Subject(), s.API) })
 }
 
-// createStream creates a stream. An existing stream keeps its configuration, which an operator may have changed.
-func (s *Store) createStream(ctx context.Context, c *jsapi.StreamConfig) (err error) {
-	var got struct{ Error *jsapi.Error }
-	for range createTries { // a cluster may have no leader yet
-		if err = s.CallAPI(ctx, "STREAM.CREATE."+c.Name, EncodeJSON(c), &got); !errors.Is(err, context.DeadlineExceeded) {
-			break
+// createStream creates a stream, unless another server just has. With fewer, it tries with fewer replicas after a refusal.
+func (s *Store) createStream(ctx context.Context, c *jsapi.StreamConfig, fewer bool) error {
+	for ; ; c.Replicas-- {
+		_, err := s.callStreamAPI(ctx, "STREAM.CREATE."+c.Name, EncodeJSON(c))
+		if errors.Is(err, jsapi.ErrStreamNameExist) {
+			have, err := s.callStreamAPI(ctx, "STREAM.INFO."+c.Name, nil)
+			if err != nil {
+				return err
+			}
+			return s.convertStream(ctx, have, c)
+		}
+		if !fewer || c.Replicas == 1 || !errors.As(err, new(*jsapi.Error)) {
+			return err
 		}
 	}
-	switch {
-	case err != nil || got.Error == nil:
-		return err
-	case errors.Is(got.Error, jsapi.ErrNotEnabledForAccount), errors.Is(got.Error, jsapi.ErrNotEnabled):
-		return ErrNoStreams
-	case errors.Is(got.Error, jsapi.ErrStreamNameExist):
-		return s.checkStream(ctx, c)
-	}
-	return fmt.Errorf("stream %s: %w", c.Name, got.Error)
-}
-
-// checkStream refuses an existing stream that lacks the settings this package needs, such as one from nats-server.
-func (s *Store) checkStream(ctx context.Context, want *jsapi.StreamConfig) error {
-	var got struct{ Config jsapi.StreamConfig }
-	if err := s.CallAPI(ctx, "STREAM.INFO."+want.Name, nil, &got); err != nil {
-		return err
-	}
-	if c := &got.Config; !c.AllowDirect || want.Republish != nil && c.Republish == nil || want.MaxMsgsPer != c.MaxMsgsPer {
-		return fmt.Errorf("the stream %s is not one of Dunlin; remove it, and it is created anew", want.Name)
-	}
-	return nil
 }

@@ -7,9 +7,11 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"text/tabwriter"
 
 	"dunlin/internal/base/task"
+	"dunlin/internal/engine/mqttstore"
 	"dunlin/internal/ops/logging"
 	"dunlin/internal/ops/output"
 )
@@ -74,8 +76,17 @@ func (c *Command) Run(ctx context.Context, stdin, stdout, stderr *os.File) (err 
 	}
 	if moved > 0 {
 		fmt.Fprintln(text, "All streams have moved. Connect the remaining clients to the new side.")
+		fmt.Fprint(text, mqttNote(planned))
 	}
 	return err
+}
+
+// mqttNote says what becomes of the streams of nats-server's MQTT clients, if there are any.
+func mqttNote(streams []*Stream) string {
+	if !slices.ContainsFunc(streams, func(s *Stream) bool { return s.Name == mqttstore.MessagesStream && !mqttstore.IsUsable(s.newConfig) }) {
+		return ""
+	}
+	return "Dunlin converts the MQTT sessions, their waiting messages and the retained messages when the first MQTT client connects.\n"
 }
 
 // confirmSwitch decides whether to switch over, now that both sides have the same messages.

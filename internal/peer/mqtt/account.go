@@ -101,6 +101,8 @@ type accountState struct {
 	prepareMu   task.LongMutex
 	foundingMu  task.LongMutex // held while a group without members is ended or created
 	prepared    atomic.Bool    // the streams exist
+	cleaning    bool           // the cleaner runs; guarded by prepareMu
+	hasImported atomic.Bool    // some sessions come from nats-server
 	sharedStore atomic.Bool    // other servers store sessions too
 
 	retainedStores mqttstore.Barrier

@@ -3,6 +3,7 @@ package mqtt
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -89,6 +90,9 @@ func (cl *cleaner) run(ctx context.Context) {
 		case <-tick.C:
 		}
 		tick.Reset(tickInterval)
+		if !a.prepared.Load() && (!a.store.Exists(ctx) || a.prepareStreams(ctx) != nil) {
+			continue // creating the streams would be in the way of a restore
+		}
 		a.retainedStores.Tick()
 		a.expireSessions()
 		if now := a.possibleGaps(); now != gaps {
@@ -99,11 +103,19 @@ func (cl *cleaner) run(ctx context.Context) {
 		a.searchLog(ctx, offered)
 		needed, purges := cl.exchangeFloors(min(cl.localFloor(), offered+1))
 		var info struct {
+			Error   *jsapi.Error
+			Config  jsapi.StreamConfig
 			State   jsapi.StreamState
 			Cluster struct{ Leader string }
 		}
 		if a.store.CallAPI(ctx, "STREAM.INFO."+mqttstore.MessagesStream, nil, &info) != nil {
 			continue // the server is shutting down, or the stream has no leader
+		}
+		if info.Error == nil && (info.State.LastSeq < offered || !mqttstore.IsUsable(&info.Config)) ||
+			info.Error != nil && errors.Is(info.Error, jsapi.ErrStreamNotFound) {
+			a.forgetStreams(ctx)
+			purged, offered, delay = 0, 0, nil
+			continue
 		}
 		newLeader := leader != info.Cluster.Leader // the old one may have failed before it republished what it stored
 		offered, leader = info.State.LastSeq, info.Cluster.Leader

@@ -2,6 +2,7 @@ package mqtt
 
 import (
 	"context"
+	"fmt"
 	"sync/atomic"
 	"time"
 
@@ -109,6 +110,7 @@ func (a *accountState) handleRemoteRecord(m *local.Msg) {
 	if err != nil {
 		return // loadSessions reports damaged records
 	}
+	a.noteImported(r)
 	key := m.Subject[len(mqttstore.SessionPrefix):]
 	a.mu.Lock()
 	delete(a.unstored, key) // the other server's record is newer
@@ -124,24 +126,77 @@ func (a *accountState) handleRemoteRecord(m *local.Msg) {
 	a.wills.cancel(key)
 }
 
-// loadSessions registers all stored sessions as offline, unless their client is connected to another server.
+// loadSessions registers all stored sessions as offline, unless their client is connected to another server. Those of
+// nats-server, and those that are ahead of the log, are rewritten first.
 func (a *accountState) loadSessions(ctx context.Context) error {
-	last, err := a.store.LastSeq(ctx, mqttstore.MessagesStream)
+	foreign, ahead, err := a.registerSessions(ctx)
 	if err != nil {
 		return err
 	}
-	return a.readRecords(ctx, func(key string, r *mqttsession.Record, err error) {
+	imported, err := a.store.ImportSessions(ctx, foreign)
+	if err != nil {
+		return fmt.Errorf("converting the sessions of nats-server: %w", err)
+	}
+	if imported > 0 {
+		a.service.log.Info(fmt.Sprintf("MQTT: converted %d sessions of nats-server in account %q", imported, a.account.Name))
+	}
+	if err = a.rewindSessions(ctx, ahead); err == nil && imported+len(ahead) > 0 {
+		_, _, err = a.registerSessions(ctx)
+	}
+	return err
+}
+
+// registerSessions is one pass of loadSessions. It returns the records that need to be rewritten.
+func (a *accountState) registerSessions(ctx context.Context) (foreign, ahead []mqttstore.Response, err error) {
+	last, err := a.store.LastSeq(ctx, mqttstore.MessagesStream)
+	if err != nil {
+		return nil, nil, err
+	}
+	defer a.account.Tell(false)
+	err = a.store.ReadAll(ctx, mqttstore.SessionsStream, mqttstore.SessionPrefix+">", func(resp mqttstore.Response) {
+		key := string(mqttstore.StoredSubject(resp.Header, mqttstore.SessionPrefix))
+		r, err := mqttsession.ParseRecord(resp.Body)
+		a.noteImported(r)
 		switch {
+		case err != nil && mqttsession.ParseForeign(resp.Body) != nil:
+			foreign = append(foreign, resp)
 		case err != nil:
 			a.service.log.Error("MQTT: a stored session cannot be used: " + err.Error())
 			a.addOffline(key, new(mqttsession.Record), 0, 0) // so that its client gets the error
 		case r == nil || a.connectedElsewhere(key):
+		case r.Rewind(last):
+			ahead = append(ahead, resp)
+			fallthrough
 		case r.Floor < last:
 			a.addOffline(key, r, mqttsession.FirstOwned(r.Own), r.Floor+1)
 		default:
 			a.addOffline(key, r, mqttsession.FirstOwned(r.Own), 0)
 		}
 	})
+	return foreign, ahead, err
+}
+
+// rewindSessions stores the records again that are still ahead of the log, which has grown while they were read.
+func (a *accountState) rewindSessions(ctx context.Context, stored []mqttstore.Response) error {
+	if len(stored) == 0 {
+		return nil
+	}
+	last, err := a.store.LastSeq(ctx, mqttstore.MessagesStream)
+	for i := 0; err == nil && i < len(stored); i++ {
+		header := stored[i].Header
+		if r, _ := mqttsession.ParseRecord(stored[i].Body); r.Rewind(last) {
+			r.HoldMessages(time.Now().Unix())
+			err = a.store.Replace(ctx, string(mqttstore.StoredSubject(header, "")), mqttstore.SeqOf(header), mqttstore.TTLHeader(r.Expiry), mqttstore.EncodeJSON(r))
+		}
+	}
+	return err
+}
+
+// noteImported records whether the account has sessions from nats-server. r may be nil.
+func (a *accountState) noteImported(r *mqttsession.Record) {
+	if r != nil && r.User == mqttsession.ImportedUser {
+		a.hasImported.Store(true)
+	}
 }
 
 // loadOrphans registers the stored sessions that are neither connected nor known to be offline.

@@ -14,12 +14,14 @@ import (
 // CONNECT, which only a password proves. Such a session gets its owner when a client resumes it. It then stays under the
 // old key until it ends, so that it is still found by servers that have not been upgraded, and so are its QoS 2 messages.
 // For the same reason, a new session gets the old key while the cluster has such a server.
+// A session from nats-server is inherited in the same way, from mqttsession.ImportedUser.
 
 // load returns the record to resume from, or nil. With clean, it deletes the record instead.
 func (s *session) load(ctx context.Context, clean bool) (*mqttsession.Record, error) {
 	c := s.conn
 	named := mqttsession.Key(c.user, c.id)
-	if named == s.key {
+	imported := c.acct.hasImported.Load()
+	if named == s.key && !imported {
 		return s.loadRecord(ctx, clean)
 	}
 	if clean { // it works without the streams, and waits for them only once
@@ -27,21 +29,35 @@ func (s *session) load(ctx context.Context, clean bool) (*mqttsession.Record, er
 		ctx, cancel = context.WithTimeout(ctx, c.acct.store.Timeout)
 		defer cancel()
 	}
-	r, err := s.inherit(ctx, named)
-	switch {
-	case r != nil && clean:
-		s.delete(named, nil)
-		c.acct.removeOffline(named)
-	case r != nil:
-		err = s.adopt(ctx, named, r)
+	own, found := s.key, false
+	var err error
+	if named != own {
+		found, err = s.takeOver(ctx, named, clean)
+	}
+	if key := mqttsession.Key(mqttsession.ImportedUser, c.id); imported && !found && err == nil && key != named && key != own {
+		_, err = s.takeOver(ctx, key, clean)
 	}
 	if err != nil && !clean {
 		return nil, err
 	}
-	if r, err = s.loadRecord(ctx, clean); r == nil && err == nil && s.needsOldKey() {
+	r, err := s.loadRecord(ctx, clean)
+	if r == nil && err == nil && named != own && s.needsOldKey() {
 		err = s.beginUnder(ctx, named)
 	}
 	return r, err
+}
+
+// takeOver makes the session under another key the client's, if it may have it. With clean, it deletes it instead.
+func (s *session) takeOver(ctx context.Context, key string, clean bool) (found bool, err error) {
+	r, err := s.inherit(ctx, key)
+	switch {
+	case r != nil && clean:
+		s.delete(key, nil)
+		s.conn.acct.removeOffline(key)
+	case r != nil:
+		err = s.adopt(ctx, key, r)
+	}
+	return r != nil, err
 }
 
 // needsOldKey reports whether the client could move to a server that only looks under the name in CONNECT.
@@ -92,7 +108,7 @@ func (s *session) adopt(ctx context.Context, named string, r *mqttsession.Record
 	if err != nil {
 		return err
 	}
-	s.key, s.user = named, s.conn.user
+	s.key, s.user = named, r.User
 	both := earlier != nil && earlier.Owner == s.owner
 	if both {
 		r.Absorb(earlier)
@@ -121,6 +137,7 @@ func (s *session) mayInherit(r *mqttsession.Record) bool {
 		return false
 	case r.Owner != "":
 		return r.Owner == s.owner
+	case r.User == mqttsession.ImportedUser: // only the filters can tell
 	case c.client.Config().Auth.Reserves(c.user, id):
 		c.logError("MQTT client %q does not get the session that an earlier version stored for user %q: it belongs to the configured user of that name", c.user)
 		return false
@@ -131,7 +148,7 @@ func (s *session) mayInherit(r *mqttsession.Record) bool {
 		sub, code := parseFilter([]byte(f.Text))
 		if code == mqttwire.CodeSuccess && !id.Permissions.CanSubscribe([]byte(sub.subj), sub.group) {
 			c.logError("MQTT client %q does not get the session that an earlier version stored for user %q: it may not subscribe to %q",
-				c.user, f.Text)
+				r.User, f.Text)
 			return false
 		}
 	}

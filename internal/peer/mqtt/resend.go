@@ -101,6 +101,7 @@ func (r *resender) handleRead(id uint16, m *wire.Msg) (over bool) {
 		sub, _ = c.subs.bestMatch(header, plain, seq, nil) // for the options of a bridge
 		out.QoS = c.log.KeepQoS(seq, 0)
 	case p != nil && p.AwaitsReceipt(id, seq):
+		m, _ = unwrapRetained(m)
 		plain, out.QoS, out.Retain = mqttstore.StoredSubject(header, mqttstore.RetainedPrefix), p.KeepQoS(seq, 0), true
 	case d != nil && d.Seq == seq && !d.Received:
 		out.QoS = d.QoS

@@ -2,6 +2,7 @@ package mqtt
 
 import (
 	"math"
+	"slices"
 
 	"dunlin/internal/core/mqttsession"
 	"dunlin/internal/engine/mqttstore"
@@ -77,6 +78,20 @@ func (r *retainedReader) requestBatch(s *subscription, kind byte, n, from uint64
 	r.conn.requestRead(mqttstore.RetainedStream, kind, n, mqttstore.EncodeJSON(&q))
 }
 
+// unwrapRetained returns a retained message with its payload, and its QoS. It may have been stored by nats-server.
+func unwrapRetained(m *wire.Msg) (_ *wire.Msg, qos byte) {
+	header, body := m.Body[:m.Header], m.Body[m.Header:]
+	qos, own := mqttwire.PublishedQoS(header)
+	if own {
+		return m, qos
+	}
+	qos, payload := mqttwire.ForeignRetained(header, body)
+	if len(payload) != len(body) {
+		m = &wire.Msg{Header: len(header), Body: slices.Concat(header, payload)}
+	}
+	return m, qos
+}
+
 // deliverable returns the subject that a retained message was published to, and whether s gets the message.
 func (r *retainedReader) deliverable(m *wire.Msg, s *subscription) (plain []byte, ok bool) {
 	plain = mqttstore.StoredSubject(m.Body[:m.Header], mqttstore.RetainedPrefix)
@@ -103,8 +118,9 @@ func (r *retainedReader) handleReplayRead(n uint64, m *wire.Msg) (over bool) {
 
 // offerMessage sends a message of a replay unless it has to wait.
 func (r *retainedReader) offerMessage(p *mqttsession.Replay, s *subscription, m *wire.Msg, seq uint64) (over bool) {
+	m, qos := unwrapRetained(m)
 	plain, ok := r.deliverable(m, s)
-	out := mqttwire.Message{Retain: true, QoS: s.retainedQoS(m)}
+	out := mqttwire.Message{Retain: true, QoS: min(qos, s.QoS)}
 	if !ok || out.QoS == 0 {
 		p.Skip(seq)
 		ok, p.Seen = ok && seq > p.Seen, max(p.Seen, seq)
@@ -172,6 +188,7 @@ func (r *retainedReader) handleScanRead(n uint64, m *wire.Msg) (over bool) {
 			r.readScan(at, s)
 		}
 	case s.scan.AdmitRead(mqttstore.SeqOf(header)):
+		m, _ := unwrapRetained(m)
 		if plain, ok := r.deliverable(m, s); ok {
 			_, _, over = r.conn.writer.writeMessage(m, plain, s, &mqttwire.Message{Retain: true})
 		}

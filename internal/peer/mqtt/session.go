@@ -26,6 +26,7 @@ type session struct {
 	persistent bool   // the session outlives the connection
 	recorded   bool   // the stream may have a record of the session
 	removed    bool   // an administrator has removed the session
+	abandoned  bool   // the streams have been replaced, so its record must stay as it is
 	resuming   bool   // the subscriptions are being restored
 	claim      claim
 }
@@ -222,6 +223,10 @@ func (s *session) end() {
 		}
 	}()
 	c.queue.Lock()
+	if s.abandoned {
+		c.queue.Unlock()
+		return
+	}
 	s.persistent = s.persistent && !s.removed
 	owned, naks := c.groups.Disconnect(s.persistent)
 	c.acct.notifyConsumers(ackNak, naks...)

@@ -3,6 +3,13 @@ package mqtt
 import (
 	"bytes"
 	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"dunlin/internal/base/task"
+	"dunlin/internal/engine/mqttstore"
+	"dunlin/internal/proto/sysapi"
 )
 
 // Subject prefixes of the servers, and what follows them. Those of the streams are in mqttstore.
@@ -40,8 +47,36 @@ func (a *accountState) prepareStreams(ctx context.Context) error {
 		return err
 	}
 	a.prepared.Store(true)
-	a.service.group.Go("mqtt-cleaner", a.cleaner.run)
+	if !a.cleaning {
+		a.cleaning = a.service.group.Go("mqtt-cleaner", a.cleaner.run)
+	}
 	return nil
+}
+
+// forgetStreams undoes prepareStreams after the log has been removed or replaced, as for a restore. The positions of the
+// clients mean nothing in another log, so they are disconnected without storing their sessions.
+func (a *accountState) forgetStreams(ctx context.Context) {
+	a.prepareMu.Lock()
+	defer a.prepareMu.Unlock()
+	a.prepared.Store(false)
+	a.service.log.Warn(fmt.Sprintf("MQTT: stream %s of account %q was removed or replaced; disconnecting its clients, and loading the sessions again",
+		mqttstore.MessagesStream, a.account.Name))
+	list := slices.Collect(a.conns.All)
+	for _, c := range list {
+		task.Locked(c.queue, func() { c.session.abandoned = true })
+		c.client.Close(sysapi.InternalClient)
+	}
+	for _, c := range list {
+		_ = wait(ctx, c.session.claim.done) // it only fails at shutdown
+	}
+	var offline []string
+	task.Locked(&a.mu, func() {
+		offline = slices.Collect(maps.Keys(a.offline))
+		clear(a.unstored)
+	})
+	for _, key := range offline {
+		a.removeOffline(key)
+	}
 }
 
 // wait returns when done is closed, or with an error when ctx ends.

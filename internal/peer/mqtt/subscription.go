@@ -57,12 +57,6 @@ func (s *subscription) logQoS(m *wire.Msg) byte {
 	return s.QoS
 }
 
-// retainedQoS returns the QoS with which a retained message is sent.
-func (s *subscription) retainedQoS(m *wire.Msg) byte {
-	published, _ := mqttwire.PublishedQoS(m.Body[:m.Header])
-	return min(published, s.QoS)
-}
-
 // hides reports whether plain begins with $, which a leading wildcard does not match.
 func (s *subscription) hides(plain []byte) bool { return s.leadingWildcard && plain[0] == '$' }
 
