@@ -104,7 +104,7 @@ func nameUsersByPassword(t *testing.T, nc *nats.Conn, issuer nkeys.KeyPair) {
 	must(t, errors.Join(err, nc.Flush()))
 }
 
-var mqttAddress = regexp.MustCompile(`Listening for MQTT clients on (\S+)`)
+var mqttAddress = regexp.MustCompile(`Listening for MQTT clients on (?:mqtt://)?(\S+)`)
 
 // resumeSession connects as ann under the name "device", and reports whether her persistent session existed.
 func resumeSession(t *testing.T, s *served, id string) (conn net.Conn, present bool) {

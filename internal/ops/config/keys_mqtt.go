@@ -8,9 +8,11 @@ import (
 var mqttKey = &key{name: "mqtt", takes: tMap, doc: "Port for clients that speak MQTT 3.1, 3.1.1 or 5.", inner: &mqttKeys,
 	open: func(_ *reader, ctx any, _ conflang.Pos, _ string) any { return &ctx.(*Options).MQTT }}
 
-// needless is the advice for a key that only the consumers of nats-server's sessions need.
-func needless(*conflang.Value) string {
-	return "has no effect, because sessions have no consumers; remove it"
+// needless notes that a key has no effect, because only the sessions of nats-server have consumers.
+func needless(key, advice string) func(*reader, any, *conflang.Entry) {
+	return func(r *reader, _ any, e *conflang.Entry) {
+		r.note(e.Pos, "mqtt.%s has no effect, because sessions have no consumers; %s", key, advice)
+	}
 }
 
 var mqttKeys = schema{title: "mqtt", keys: []*key{
@@ -37,9 +39,9 @@ var mqttKeys = schema{title: "mqtt", keys: []*key{
 	{name: "js_domain", takes: tStr, doc: "Domain of the streams that keep messages and sessions, on a server without streams of its own.", bind: in(func(m *MQTT) any { return &m.Domain })},
 	{name: "stream_replicas", reload: true, takes: tInt, def: "one for each server, at most 3", doc: "Replicas of the streams that keep messages and sessions. It counts when they are created; later, edit them.", bind: in(func(m *MQTT) any { return &m.Replicas })},
 	{name: "consumer_replicas", reload: true, takes: tInt, doc: "Ignored.", advise: func(*conflang.Value) string { return "has no effect any more; remove it" }},
-	{name: "consumer_memory_storage", reload: true, takes: tBool, doc: "Ignored: sessions have no consumers.", advise: needless},
+	{name: "consumer_memory_storage", reload: true, takes: tBool, doc: "Ignored: sessions have no consumers.", set: needless("consumer_memory_storage", "remove it")},
 	{name: "consumer_inactive_threshold", reload: true, alias: []string{"consumer_auto_cleanup"}, takes: tDuration, doc: "Ignored: session_expiry removes unused sessions.",
-		advise: func(v *conflang.Value) string { return needless(v) + ", or use session_expiry" }},
+		set: needless("consumer_inactive_threshold", "use session_expiry")},
 	{name: "reject_qos2_publish", reload: true, takes: tBool, def: "false", doc: "Disconnect clients that publish with QoS 2, and refuse such wills.", bind: in(func(m *MQTT) any { return &m.RejectQoS2Publish })},
 	{name: "downgrade_qos2_subscribe", reload: true, takes: tBool, def: "false", doc: "Grant QoS 1 when a client requests QoS 2.", bind: in(func(m *MQTT) any { return &m.DowngradeQoS2Subscribe })},
 }}

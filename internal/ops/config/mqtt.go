@@ -68,7 +68,7 @@ func (m *MQTT) Auth(server *authn.Config) *authn.Config {
 // checkMQTTDomain warns of a js_domain that cannot have its effect.
 func (r *reader) checkMQTTDomain() {
 	if d := r.o.MQTT.Domain; d != "" && r.o.JetStream && d != r.o.Streams.Domain {
-		r.warn(r.o.places["mqtt.js_domain"], "mqtt.js_domain has no effect, because this server keeps MQTT sessions in its own streams; remove it, or switch jetstream off")
+		r.note(r.o.places["mqtt.js_domain"], "mqtt.js_domain has no effect, because this server keeps MQTT sessions in its own streams; remove it, or switch jetstream off")
 	}
 }
 
