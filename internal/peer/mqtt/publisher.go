@@ -166,7 +166,27 @@ func (p *publisher) publishMessage(m *mqttwire.Message) (mapped []byte, allowed 
 	if len(out.Subject) > subject.LenMax-len(mqttstore.RetainedPrefix) { // a mapping has made it longer
 		return nil, false, errTopicLong
 	}
+	if mqttwire.SparkplugKindOf(out.Subject) == mqttwire.Birth {
+		mapped = bytes.Clone(out.Subject)
+		p.certifyBirth(*m, mapped)
+		return mapped, true, nil
+	}
 	return out.Subject, true, nil // it is empty if a mapping has dropped the message
+}
+
+// certifyBirth publishes and retains the certificate of a Sparkplug birth message, which the client was allowed to publish.
+func (p *publisher) certifyBirth(m mqttwire.Message, subj []byte) {
+	c := p.conn
+	if subj = append([]byte(mqttwire.CertificatePrefix), subj...); len(subj) > subjectMax {
+		return
+	}
+	if m.ID, m.Retain = 0, true; c.acct != nil {
+		p.storeRetained(&m, subj)
+	}
+	var out wire.Msg
+	m.QoS, m.Retain = 0, false
+	out.Compose(nil, subj, nil, m.Header(), m.Payload)
+	c.client.Forward(&out, c.client.Publisher().Lookup(subj))
 }
 
 // appendCorrelation starts the reply subject of a request that has correlation data. See replySink.

@@ -50,7 +50,7 @@ func (w *writer) writeRun(run []wire.Msg, sub *subscription) (taken int, ok bool
 	q, limit := w.conn.queue, 0
 	for i := range run {
 		m := &run[i]
-		if sub.awaitsLogCopy(w.conn.acct, m) {
+		if sub.awaitsLogCopy(w.conn.acct, m) || (i == 0 || !m.Again) && mqttwire.SparkplugKindOf(m.Subject) != mqttwire.NotSparkplug {
 			return 0, false
 		}
 		limit += publishRoom + len(m.Subject) + len(m.Body) - m.Header
@@ -102,6 +102,14 @@ func (w *writer) writeWith(x extras, m *wire.Msg, plain []byte, sub *subscriptio
 	}
 	header := m.Body[:m.Header]
 	out.Topic, out.Payload = topic, m.Body[m.Header:]
+	switch mqttwire.SparkplugKindOf(plain) {
+	case mqttwire.Certificate:
+		out.Retain = true
+	case mqttwire.Death:
+		if !out.Retain {
+			out.Payload = mqttwire.WithTimestamp(out.Payload, time.Now().UnixMilli())
+		}
+	}
 	out.Retain = out.Retain || sub.RetainAsPublished && mqttwire.PublishedRetain(header)
 	q, version, newAlias := w.conn.queue, byte(w.conn.state.Load()), false
 	age := ageSeconds(header, x.storedAt)
