@@ -5,6 +5,7 @@ import (
 	"encoding/base32"
 	"encoding/json"
 	"fmt"
+	"slices"
 )
 
 // RecordFormat is the version of records. docs/storage.md describes them.
@@ -23,6 +24,7 @@ type Record struct {
 	Expiry   uint32        `json:"expiry,omitempty"`   // seconds from Left until the session expires; 0 means never
 	Floor    uint64        `json:"floor"`              // of the cursor in the log
 	Flights  []Flight      `json:"flights,omitempty"`  // of the cursor in the log
+	Ended    []string      `json:"ended,omitempty"`    // former filters that flights were sent for; older servers ignore them
 	Own      []OwnedFlight `json:"own,omitempty"`      // shared messages that this client must finish
 	Retained []*Replay     `json:"retained,omitempty"` // unfinished replays; older servers ignore them
 }
@@ -34,6 +36,7 @@ type Filter struct {
 	ID                uint32 `json:"id,omitempty"`
 	NoLocal           bool   `json:"no_local,omitempty"`
 	RetainAsPublished bool   `json:"retain_as_published,omitempty"`
+	Since             uint64 `json:"since,omitempty"` // messages up to here are older than the filter; older servers ignore it
 }
 
 // Key returns the name of a client's session. The same client ID has a separate session for each user.
@@ -55,6 +58,20 @@ func ParseRecord(body []byte) (*Record, error) {
 		return nil, fmt.Errorf("the session has format %d, which only a newer version of the server reads", r.Format)
 	}
 	return r, nil
+}
+
+// Rewind adapts the record to a log that ends at last, and reports whether it had been further. That happens if the log
+// was restored from an older backup, or removed. The session would otherwise take new messages for finished ones.
+func (r *Record) Rewind(last uint64) (changed bool) {
+	lower := func(seq *uint64) { changed, *seq = changed || *seq > last, min(*seq, last) }
+	lower(&r.Floor)
+	for i := range r.Filters {
+		lower(&r.Filters[i].Since)
+	}
+	before := len(r.Flights) + len(r.Own)
+	r.Flights = slices.DeleteFunc(r.Flights, func(f Flight) bool { return f.Seq > last })
+	r.Own = slices.DeleteFunc(r.Own, func(f OwnedFlight) bool { return f.Seq > last })
+	return changed || len(r.Flights)+len(r.Own) < before
 }
 
 // Saves decides when a connected client's record is stored. One save runs at a time, and a packet that confirms a

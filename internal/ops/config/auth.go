@@ -210,6 +210,7 @@ func (r *reader) finish() {
 		r.callout(r.auth.callout)
 	}
 	r.checkDefaultDomains()
+	r.checkMQTTDomain()
 }
 
 // callout checks what the service decides about.

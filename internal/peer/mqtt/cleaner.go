@@ -3,6 +3,7 @@ package mqtt
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -14,6 +15,7 @@ import (
 	"dunlin/internal/core/mqttsession"
 	"dunlin/internal/core/sublist"
 	"dunlin/internal/engine/local"
+	"dunlin/internal/engine/mqttstore"
 	"dunlin/internal/proto/jsapi"
 	"dunlin/internal/proto/wire"
 )
@@ -21,9 +23,8 @@ import (
 const (
 	tickInterval  = 5 * time.Second
 	retryInterval = time.Second // replaces tickInterval once after the log has a new leader
-	// repeatWindow is how long a client may need to reconnect and repeat a PUBREL whose PUBCOMP it missed. The log
-	// recognises the duplicate by its message ID, but forgets that ID when the message is purged.
-	repeatWindow = time.Minute
+	// The log recognises a repeated PUBREL by the message's ID, but forgets that ID when the message is purged.
+	repeatWindow = mqttstore.RepeatWindow
 )
 
 // cleaner does an account's periodic work: it ticks the connections, and purges messages that no session needs.
@@ -55,10 +56,13 @@ type timedFloor struct {
 	at    time.Time
 }
 
+// isSilent reports whether the server with this floor has missed an announcement.
+func (f timedFloor) isSilent() bool { return time.Since(f.at) > tickInterval*3/2 }
+
 // watchCluster subscribes to the log's elections and to the floors of other servers.
 func (cl *cleaner) watchCluster() {
 	a := cl.acct
-	a.subscribe(&cl.elections, jsapi.SubjectStreamLeader+messagesStream)
+	a.subscribe(&cl.elections, jsapi.SubjectStreamLeader+mqttstore.MessagesStream)
 	a.client.Subscribe(floorPrefix+"*", "", func(m *local.Msg) {
 		if n, err := strconv.ParseUint(string(m.Payload), 10, 64); err == nil {
 			a.mu.Lock()
@@ -73,7 +77,7 @@ func (cl *cleaner) run(ctx context.Context) {
 	defer tick.Stop()
 	var (
 		purged, offered uint64 // all sessions have been offered what the log had at the previous tick
-		gaps            uint64
+		gaps, swept     uint64
 		leader          string
 		delay           purgeDelay
 	)
@@ -86,7 +90,10 @@ func (cl *cleaner) run(ctx context.Context) {
 		case <-tick.C:
 		}
 		tick.Reset(tickInterval)
-		a.retainedStores.tick()
+		if !a.prepared.Load() && (!a.store.Exists(ctx) || a.prepareStreams(ctx) != nil) {
+			continue // creating the streams would be in the way of a restore
+		}
+		a.retainedStores.Tick()
 		a.expireSessions()
 		if now := a.possibleGaps(); now != gaps {
 			gaps = now
@@ -96,11 +103,19 @@ func (cl *cleaner) run(ctx context.Context) {
 		a.searchLog(ctx, offered)
 		needed, purges := cl.exchangeFloors(min(cl.localFloor(), offered+1))
 		var info struct {
+			Error   *jsapi.Error
+			Config  jsapi.StreamConfig
 			State   jsapi.StreamState
 			Cluster struct{ Leader string }
 		}
-		if a.callAPI(ctx, "STREAM.INFO."+messagesStream, nil, &info) != nil {
+		if a.store.CallAPI(ctx, "STREAM.INFO."+mqttstore.MessagesStream, nil, &info) != nil {
 			continue // the server is shutting down, or the stream has no leader
+		}
+		if info.Error == nil && (info.State.LastSeq < offered || !mqttstore.IsUsable(&info.Config)) ||
+			info.Error != nil && errors.Is(info.Error, jsapi.ErrStreamNotFound) {
+			a.forgetStreams(ctx)
+			purged, offered, delay = 0, 0, nil
+			continue
 		}
 		newLeader := leader != info.Cluster.Leader // the old one may have failed before it republished what it stored
 		offered, leader = info.State.LastSeq, info.Cluster.Leader
@@ -115,9 +130,10 @@ func (cl *cleaner) run(ctx context.Context) {
 		if !purges {
 			continue
 		}
+		swept = a.store.SweepHeld(ctx, swept, func(key string) bool { return a.hasSession(ctx, key) })
 		needed = delay.advance(time.Now(), cl.groupFloor(ctx, needed), cl.mayRepeatQoS2(ctx))
 		if needed > purged+1 && info.State.Msgs > 0 {
-			if _, err := a.request(ctx, apiPrefix+"STREAM.PURGE."+messagesStream, fmt.Appendf(nil, `{"seq":%d}`, needed)); err == nil {
+			if _, err := a.store.Request(ctx, a.store.API+"STREAM.PURGE."+mqttstore.MessagesStream, fmt.Appendf(nil, `{"seq":%d}`, needed)); err == nil {
 				purged = needed - 1
 			}
 		}
@@ -147,7 +163,7 @@ func (cl *cleaner) exchangeFloors(first uint64) (floor uint64, purges bool) {
 	task.Locked(&a.mu, func() {
 		for name, f := range cl.floors {
 			floor, purges = min(floor, f.first), purges && a.service.server < name
-			if time.Since(f.at) > tickInterval*3/2 {
+			if f.isSilent() {
 				first = min(first, f.first)
 			}
 		}
@@ -184,26 +200,42 @@ func (cl *cleaner) forgetLostServers(ctx context.Context) {
 	}
 }
 
-// groupFloor lowers first to the first sequence that a group needs. It returns 0 if that is unknown.
+// groupFloor lowers first to the first sequence that a group needs, and ends the groups without members. It returns 0
+// if the sequence is unknown.
 func (cl *cleaner) groupFloor(ctx context.Context, first uint64) uint64 {
-	for offset := 0; ; {
-		var page struct {
-			Total     int
-			Consumers []jsapi.ConsumerInfo
+	a := cl.acct
+	consumers, err := a.store.ListConsumers(ctx)
+	if err != nil {
+		return 0
+	}
+	mayEnd := !cl.missesServer()
+	for _, c := range consumers {
+		if mayEnd && cl.endGroup(ctx, c) {
+			continue
 		}
-		if cl.acct.callAPI(ctx, "CONSUMER.LIST."+messagesStream, fmt.Appendf(nil, `{"offset":%d}`, offset), &page) != nil {
-			return 0
-		}
-		for i := range page.Consumers {
-			if c := &page.Consumers[i]; c.NumPending > 0 || c.NumAckPending > 0 {
-				first = min(first, c.AckFloor.Stream+1)
-			}
-		}
-		offset += len(page.Consumers)
-		if len(page.Consumers) == 0 || offset >= page.Total {
-			return first
+		if c.NumPending > 0 || c.NumAckPending > 0 {
+			first = min(first, c.AckFloor.Stream+1)
 		}
 	}
+	return first
+}
+
+func (cl *cleaner) endGroup(ctx context.Context, c *jsapi.ConsumerInfo) bool {
+	cl.acct.foundingMu.Lock()
+	defer cl.acct.foundingMu.Unlock()
+	return cl.acct.endIfAbandoned(ctx, c)
+}
+
+// missesServer reports whether a server has fallen silent that is not known to be gone. Its clients may still be there.
+func (cl *cleaner) missesServer() bool {
+	cl.acct.mu.Lock()
+	defer cl.acct.mu.Unlock()
+	for _, f := range cl.floors {
+		if f.isSilent() {
+			return true
+		}
+	}
+	return false
 }
 
 // mayRepeatQoS2 reports whether any client may be publishing with QoS 2.
@@ -211,7 +243,7 @@ func (cl *cleaner) mayRepeatQoS2(ctx context.Context) bool {
 	if cl.acct.account.Leaves != nil {
 		return true // clients behind a leaf node leave no trace in this stream of sessions
 	}
-	list, err := cl.acct.readBatch(ctx, SessionsStream, &batchRequest{Seq: 1, Subjects: []string{qos2Prefix + ">"}, Batch: 1})
+	list, err := cl.acct.store.ReadBatch(ctx, mqttstore.SessionsStream, &mqttstore.BatchRequest{Seq: 1, Subjects: []string{mqttstore.QoS2Prefix + ">"}, Batch: 1})
 	return err != nil || len(list) > 0
 }
 

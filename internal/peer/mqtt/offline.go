@@ -2,20 +2,20 @@ package mqtt
 
 import (
 	"context"
+	"fmt"
 	"sync/atomic"
 	"time"
 
 	"dunlin/internal/core/mqttsession"
 	"dunlin/internal/core/sublist"
 	"dunlin/internal/engine/local"
+	"dunlin/internal/engine/mqttstore"
 	"dunlin/internal/proto/mqttwire"
 	"dunlin/internal/proto/wire"
 )
 
-const (
-	loadBatch = 1000 // sessions that are read at a time
-	searchMax = 5000 // sessions for which the log is searched in one tick
-)
+// searchMax limits the sessions for which the log is searched in one tick.
+const searchMax = 5000
 
 // offlineSession is a persistent session whose client is not connected. It subscribes to the client's filters, so that
 // publishers know that they have to store their messages.
@@ -30,7 +30,7 @@ type offlineSession struct {
 // Deliver implements sublist.Sink. It only records that a message is waiting.
 func (o *offlineSession) Deliver(run []wire.Msg, _ *sublist.Sub, _ *sublist.Batch) (taken int) {
 	if o.from.Load() == 0 {
-		o.from.CompareAndSwap(0, max(seqOf(run[0].Body[:run[0].Header]), 1))
+		o.from.CompareAndSwap(0, max(mqttstore.SeqOf(run[0].Body[:run[0].Header]), 1))
 	}
 	return len(run)
 }
@@ -45,7 +45,7 @@ func (o *offlineSession) lowerFrom(seq uint64) {
 	}
 }
 
-// groupInterest is the sink for an offline session's shared subscriptions. It only makes publishers store messages.
+// groupInterest is the sink for subscriptions that only announce a member of a group, or make publishers store its messages.
 type groupInterest struct{}
 
 // Deliver implements sublist.Sink.
@@ -68,8 +68,9 @@ func (a *accountState) addOffline(key string, r *mqttsession.Record, from, unsea
 		var sink sublist.Sink = o
 		if s.shared {
 			sink = groupInterest{}
+			o.subs = append(o.subs, sublist.NewSub(sink, []byte(groupPrefix+groupName(f.Text)), nil, nil))
 		}
-		for _, subj := range s.appendSubjects(nil, republishPrefix) {
+		for _, subj := range s.appendSubjects(nil, mqttstore.RepublishPrefix) {
 			o.subs = append(o.subs, sublist.NewSub(sink, []byte(subj), nil, nil))
 		}
 	}
@@ -109,7 +110,8 @@ func (a *accountState) handleRemoteRecord(m *local.Msg) {
 	if err != nil {
 		return // loadSessions reports damaged records
 	}
-	key := m.Subject[len(sessionPrefix):]
+	a.noteImported(r)
+	key := m.Subject[len(mqttstore.SessionPrefix):]
 	a.mu.Lock()
 	delete(a.unstored, key) // the other server's record is newer
 	a.mu.Unlock()
@@ -124,24 +126,77 @@ func (a *accountState) handleRemoteRecord(m *local.Msg) {
 	a.wills.cancel(key)
 }
 
-// loadSessions registers all stored sessions as offline, unless their client is connected to another server.
+// loadSessions registers all stored sessions as offline, unless their client is connected to another server. Those of
+// nats-server, and those that are ahead of the log, are rewritten first.
 func (a *accountState) loadSessions(ctx context.Context) error {
-	last, err := a.lastSeq(ctx, messagesStream)
+	foreign, ahead, err := a.registerSessions(ctx)
 	if err != nil {
 		return err
 	}
-	return a.readRecords(ctx, func(key string, r *mqttsession.Record, err error) {
+	imported, err := a.store.ImportSessions(ctx, foreign)
+	if err != nil {
+		return fmt.Errorf("converting the sessions of nats-server: %w", err)
+	}
+	if imported > 0 {
+		a.service.log.Info(fmt.Sprintf("MQTT: converted %d sessions of nats-server in account %q", imported, a.account.Name))
+	}
+	if err = a.rewindSessions(ctx, ahead); err == nil && imported+len(ahead) > 0 {
+		_, _, err = a.registerSessions(ctx)
+	}
+	return err
+}
+
+// registerSessions is one pass of loadSessions. It returns the records that need to be rewritten.
+func (a *accountState) registerSessions(ctx context.Context) (foreign, ahead []mqttstore.Response, err error) {
+	last, err := a.store.LastSeq(ctx, mqttstore.MessagesStream)
+	if err != nil {
+		return nil, nil, err
+	}
+	defer a.account.Tell(false)
+	err = a.store.ReadAll(ctx, mqttstore.SessionsStream, mqttstore.SessionPrefix+">", func(resp mqttstore.Response) {
+		key := string(mqttstore.StoredSubject(resp.Header, mqttstore.SessionPrefix))
+		r, err := mqttsession.ParseRecord(resp.Body)
+		a.noteImported(r)
 		switch {
+		case err != nil && mqttsession.ParseForeign(resp.Body) != nil:
+			foreign = append(foreign, resp)
 		case err != nil:
 			a.service.log.Error("MQTT: a stored session cannot be used: " + err.Error())
 			a.addOffline(key, new(mqttsession.Record), 0, 0) // so that its client gets the error
 		case r == nil || a.connectedElsewhere(key):
+		case r.Rewind(last):
+			ahead = append(ahead, resp)
+			fallthrough
 		case r.Floor < last:
 			a.addOffline(key, r, mqttsession.FirstOwned(r.Own), r.Floor+1)
 		default:
 			a.addOffline(key, r, mqttsession.FirstOwned(r.Own), 0)
 		}
 	})
+	return foreign, ahead, err
+}
+
+// rewindSessions stores the records again that are still ahead of the log, which has grown while they were read.
+func (a *accountState) rewindSessions(ctx context.Context, stored []mqttstore.Response) error {
+	if len(stored) == 0 {
+		return nil
+	}
+	last, err := a.store.LastSeq(ctx, mqttstore.MessagesStream)
+	for i := 0; err == nil && i < len(stored); i++ {
+		header := stored[i].Header
+		if r, _ := mqttsession.ParseRecord(stored[i].Body); r.Rewind(last) {
+			r.HoldMessages(time.Now().Unix())
+			err = a.store.Replace(ctx, string(mqttstore.StoredSubject(header, "")), mqttstore.SeqOf(header), mqttstore.TTLHeader(r.Expiry), mqttstore.EncodeJSON(r))
+		}
+	}
+	return err
+}
+
+// noteImported records whether the account has sessions from nats-server. r may be nil.
+func (a *accountState) noteImported(r *mqttsession.Record) {
+	if r != nil && r.User == mqttsession.ImportedUser {
+		a.hasImported.Store(true)
+	}
 }
 
 // loadOrphans registers the stored sessions that are neither connected nor known to be offline.
@@ -163,18 +218,10 @@ func (a *accountState) isOffline(key string) bool {
 // readRecords calls visit with what ParseRecord returns for each stored session, and then announces any new interest.
 func (a *accountState) readRecords(ctx context.Context, visit func(key string, r *mqttsession.Record, err error)) error {
 	defer a.account.Tell(false)
-	q := batchRequest{Seq: 1, Subjects: []string{sessionPrefix + ">"}, Batch: loadBatch, MaxBytes: readBytesMax}
-	for {
-		list, err := a.readBatch(ctx, SessionsStream, &q)
-		if err != nil || len(list) == 0 {
-			return err
-		}
-		for _, resp := range list {
-			r, err := mqttsession.ParseRecord(resp.body)
-			visit(string(storedSubject(resp.header, sessionPrefix)), r, err)
-			q.Seq = seqOf(resp.header) + 1
-		}
-	}
+	return a.store.ReadAll(ctx, mqttstore.SessionsStream, mqttstore.SessionPrefix+">", func(resp mqttstore.Response) {
+		r, err := mqttsession.ParseRecord(resp.Body)
+		visit(string(mqttstore.StoredSubject(resp.Header, mqttstore.SessionPrefix)), r, err)
+	})
 }
 
 // markUnsearched has the log searched again for the offline sessions, which may have missed a live message.
@@ -202,19 +249,19 @@ func (a *accountState) searchLog(ctx context.Context, last uint64) {
 	}
 	a.mu.Unlock()
 	for _, o := range list {
-		q := batchRequest{Seq: o.unsearched.Load(), Batch: 1}
+		q := mqttstore.BatchRequest{Seq: o.unsearched.Load(), Batch: 1}
 		for _, s := range o.subs {
 			if s.Sink == o {
-				q.Subjects = append(q.Subjects, logPrefix+s.Subject()[len(republishPrefix):])
+				q.Subjects = append(q.Subjects, mqttstore.LogPrefix+s.Subject()[len(mqttstore.RepublishPrefix):])
 			}
 		}
 		if len(q.Subjects) > 0 {
-			found, err := a.readBatch(ctx, messagesStream, &q)
+			found, err := a.store.ReadBatch(ctx, mqttstore.MessagesStream, &q)
 			if err != nil {
 				return // the next tick tries again
 			}
 			if o.searched = max(o.searched, last); len(found) > 0 {
-				o.searched = seqOf(found[0].header) - 1
+				o.searched = mqttstore.SeqOf(found[0].Header) - 1
 				o.lowerFrom(o.searched + 1)
 			}
 		}
@@ -230,7 +277,7 @@ func (a *accountState) expireSessions() {
 		if !o.expires.IsZero() && time.Now().After(o.expires) {
 			expired = append(expired, key)
 			if r := a.unstored[key]; r != nil && a.online[key] == nil { // the stream has an older record without a TTL
-				a.unstored[key] = &finalRecord{header: ttlHeader(1), acks: r.acks}
+				a.unstored[key] = &finalRecord{header: mqttstore.TTLHeader(1), acks: r.acks}
 			}
 		}
 	}

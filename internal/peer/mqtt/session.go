@@ -9,6 +9,7 @@ import (
 
 	"dunlin/internal/base/task"
 	"dunlin/internal/core/mqttsession"
+	"dunlin/internal/engine/mqttstore"
 	"dunlin/internal/proto/mqttwire"
 )
 
@@ -25,6 +26,7 @@ type session struct {
 	persistent bool   // the session outlives the connection
 	recorded   bool   // the stream may have a record of the session
 	removed    bool   // an administrator has removed the session
+	abandoned  bool   // the streams have been replaced, so its record must stay as it is
 	resuming   bool   // the subscriptions are being restored
 	claim      claim
 }
@@ -39,7 +41,7 @@ func (s *session) open(h *mqttwire.Hello) (r *mqttsession.Record, err error) {
 	}
 	acct := c.host.Service().AddAccount(c.client.Account())
 	err = acct.prepareStreams(ctx)
-	if errors.Is(err, errNoStreams) {
+	if errors.Is(err, mqttstore.ErrNoStreams) {
 		if s.persistent {
 			return nil, errPersistent
 		}
@@ -77,7 +79,10 @@ func (s *session) loadRecord(ctx context.Context, clean bool) (*mqttsession.Reco
 	unstored := c.acct.replaceFinal(s.key, nil) // this connection will store a newer record
 	if clean {
 		if r != nil {
-			r, err = nil, c.acct.storeMessage(ctx, sessionPrefix+s.key, ttlHeader(1), nil)
+			r, err = nil, c.acct.store.StoreMessage(ctx, mqttstore.SessionPrefix+s.key, mqttstore.TTLHeader(1), nil)
+			if err == nil {
+				c.acct.dropUnreleased(ctx, s.key)
+			}
 		}
 		c.acct.removeOffline(s.key)
 	}
@@ -97,8 +102,9 @@ func (s *session) loadRecord(ctx context.Context, clean bool) (*mqttsession.Reco
 // resume restores the session from r. The CONNACK must be in the queue already.
 func (s *session) resume(r *mqttsession.Record) {
 	c := s.conn
+	c.qos2.uncached = true
 	task.Locked(c.queue, func() {
-		c.log.Floor, c.log.Flights = r.Floor, r.Flights
+		c.log.Floor, c.log.Flights, c.log.ended = r.Floor, r.Flights, r.Ended
 		c.log.Connect(c.window, c.writer.writePubrel)
 		c.retained.Enqueue(r.Retained, c.window, c.writer.writePubrel)
 		c.log.Behind = true // hold messages back until all subscriptions exist, to keep their order
@@ -107,7 +113,7 @@ func (s *session) resume(r *mqttsession.Record) {
 	for _, f := range r.Filters {
 		code := c.subs.addFilter(&mqttwire.Filter{
 			Text: []byte(f.Text), QoS: f.QoS, NoLocal: f.NoLocal, RetainAsPublished: f.RetainAsPublished, RetainHandling: 2,
-		}, f.ID)
+		}, f.ID, f.Since)
 		if code >= mqttwire.CodeUnspecified {
 			c.logError("MQTT client %q resumes its session without the filter %.200q, which is refused now with code %d", f.Text, code)
 		}
@@ -131,10 +137,15 @@ func (s *session) snapshot(owned []mqttsession.OwnedFlight) *mqttsession.Record 
 		Format: mqttsession.RecordFormat, Client: c.id, User: s.user, Owner: s.owner,
 		Floor: c.log.Floor, Flights: c.log.Flights, Own: owned, Retained: c.retained.Replays,
 	}
+	if c.log.Unreceived() {
+		r.Ended = c.log.ended
+	}
 	for sub := range c.subs.all {
-		r.Filters = append(r.Filters, mqttsession.Filter{
-			Text: string(sub.Text), QoS: sub.QoS, ID: sub.id, NoLocal: sub.NoLocal, RetainAsPublished: sub.RetainAsPublished,
-		})
+		f := mqttsession.Filter{Text: string(sub.Text), QoS: sub.QoS, ID: sub.id, NoLocal: sub.NoLocal, RetainAsPublished: sub.RetainAsPublished}
+		if sub.since > r.Floor {
+			f.Since = sub.since
+		}
+		r.Filters = append(r.Filters, f)
 	}
 	return r
 }
@@ -149,9 +160,9 @@ func (s *session) ensureRecorded() error {
 		return nil
 	}
 	s.recorded = true
-	body := encodeJSON(s.snapshot(c.groups.TakeOwnership()))
+	body := mqttstore.EncodeJSON(s.snapshot(c.groups.TakeOwnership()))
 	c.queue.Unlock()
-	if err := c.acct.storeMessage(c.client.Context(), sessionPrefix+s.key, nil, body); err != nil {
+	if err := c.acct.store.StoreMessage(c.client.Context(), mqttstore.SessionPrefix+s.key, nil, body); err != nil {
 		return fmt.Errorf("%w: %w", errUnavailable, err)
 	}
 	return nil
@@ -176,15 +187,15 @@ func (s *session) beginSave() {
 	c := s.conn
 	s.Begin()
 	s.recorded = true
-	body := encodeJSON(s.snapshot(c.groups.TakeOwnership()))
-	c.acct.client.Publish(sessionPrefix+s.key, string(c.acct.appendReply(nil, c.client.ID(), kindSessionSaved, 0)), nil, body)
+	body := mqttstore.EncodeJSON(s.snapshot(c.groups.TakeOwnership()))
+	c.acct.client.Publish(mqttstore.SessionPrefix+s.key, string(c.acct.appendReply(nil, c.client.ID(), kindSessionSaved, 0)), nil, body)
 }
 
 // handleSaved sends what was waiting for the record to be stored. The caller holds the lock.
 func (s *session) handleSaved(ack []byte) (over bool) {
-	c, stored := s.conn, !storeFailed(ack)
+	c, stored := s.conn, !mqttstore.StoreFailed(ack)
 	if stored {
-		c.acct.groupAcks.sendAcks(c.groups.Acks...)
+		c.acct.confirmAcks(c.groups.Acks...)
 		c.groups.Acks = nil
 	}
 	over = c.writer.writePacket(s.Finish(stored))
@@ -204,18 +215,29 @@ func (s *session) end() {
 	defer s.claim.release()
 	c.acct.unsubscribe(c.publisher.replies)
 	for sub := range c.subs.all {
-		sub.member.leaveGroup()
+		sub.member.stopPulling()
 	}
+	defer func() { // only now, when a persistent session is known to be offline, or its groups could end
+		for sub := range c.subs.all {
+			sub.member.leaveGroup()
+		}
+	}()
 	c.queue.Lock()
+	if s.abandoned {
+		c.queue.Unlock()
+		return
+	}
 	s.persistent = s.persistent && !s.removed
 	owned, naks := c.groups.Disconnect(s.persistent)
 	c.acct.notifyConsumers(ackNak, naks...)
 	ended := s.recorded && !s.persistent // the client asked for that in its CONNECT or DISCONNECT
-	acks := c.groups.Acks
+	acks, holds := c.groups.Acks, c.qos2.uncached || !c.qos2.Empty()
 	c.groups.Acks = nil // the response to an earlier save must not send them; they belong to the final record
 	c.queue.Unlock()
 	if ended {
 		s.delete(s.key, acks)
+	} else if holds && !s.persistent {
+		c.acct.dropUnreleased(c.client.Context(), s.key)
 	}
 	if !s.persistent || c.version == 0 {
 		return
@@ -223,11 +245,11 @@ func (s *session) end() {
 	c.queue.Lock()
 	r := s.snapshot(owned)
 	r.Away, r.Left = true, time.Now().Unix()
-	r.From = mqttsession.Earliest(c.log.FirstNeeded(), mqttsession.FirstOwned(owned))
+	r.From = mqttsession.Earliest(c.log.firstNeeded(), mqttsession.FirstOwned(owned))
 	if s.expiry != neverExpires {
 		r.Expiry = s.expiry
 	}
-	final := &finalRecord{header: ttlHeader(r.Expiry), body: encodeJSON(r), acks: acks}
+	final := &finalRecord{header: mqttstore.TTLHeader(r.Expiry), body: mqttstore.EncodeJSON(r), acks: acks}
 	c.queue.Unlock()
 	if err := c.acct.storeFinal(s.key, final); err != nil {
 		c.logError("MQTT client %q: its session is not stored yet; trying again: %v", err)
@@ -238,7 +260,9 @@ func (s *session) end() {
 
 // delete removes the record under key, and then sends acks to the consumers of groups.
 func (s *session) delete(key string, acks []string) {
-	if err := s.conn.acct.storeFinal(key, &finalRecord{header: ttlHeader(1), acks: acks}); err != nil {
+	if err := s.conn.acct.storeFinal(key, &finalRecord{header: mqttstore.TTLHeader(1), acks: acks}); err != nil {
 		s.conn.logError("MQTT client %q: its session has ended and is not removed yet; trying again: %v", err)
+		return
 	}
+	s.conn.acct.dropUnreleased(s.conn.client.Context(), key)
 }

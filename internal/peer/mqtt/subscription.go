@@ -8,6 +8,7 @@ import (
 	"dunlin/internal/base/task"
 	"dunlin/internal/core/mqttsession"
 	"dunlin/internal/engine/authn"
+	"dunlin/internal/engine/mqttstore"
 	"dunlin/internal/proto/mqttwire"
 	"dunlin/internal/proto/subject"
 	"dunlin/internal/proto/wire"
@@ -23,6 +24,7 @@ type subscription struct {
 	leadingWildcard bool
 	shared          bool
 	member          *member // set if the subscription is shared and has QoS 1 or 2
+	presence        string  // where members with QoS 1 or 2 announce themselves, if the subscription is shared and has QoS 0
 	since           uint64  // messages of the log up to this sequence are older than the subscription
 	scan            mqttsession.Scan
 	user            *authn.Identity // whose permissions allowed it
@@ -37,13 +39,14 @@ const (
 // readsLog reports whether the client gets messages of the log directly, rather than through a group. s may be nil.
 func (s *subscription) readsLog() bool { return s != nil && s.QoS > 0 && !s.shared }
 
-// awaitsLogCopy reports whether the client gets the stored copy of m instead of m itself.
-func (s *subscription) awaitsLogCopy(m *wire.Msg) bool {
-	if s.QoS == 0 {
+// awaitsLogCopy reports whether the stored copy of m is delivered instead of m itself. In a group, that goes to a member
+// with QoS 1 or 2 if there is one. a may be nil.
+func (s *subscription) awaitsLogCopy(a *accountState, m *wire.Msg) bool {
+	if s.QoS == 0 && s.presence == "" {
 		return false
 	}
 	qos, _ := mqttwire.PublishedQoS(m.Body[:m.Header])
-	return qos > 0
+	return qos > 0 && (s.QoS > 0 || a.account.Subs.HasLiteral(s.presence, ""))
 }
 
 // logQoS returns the QoS with which a message of the log is sent.
@@ -58,7 +61,7 @@ func (s *subscription) logQoS(m *wire.Msg) byte {
 func (s *subscription) hides(plain []byte) bool { return s.leadingWildcard && plain[0] == '$' }
 
 func (s *subscription) matches(plain []byte) bool {
-	return subject.Matches(plain, s.subj) || s.parent && string(plain) == strings.TrimSuffix(s.subj, ".>")
+	return subject.Matches(plain, s.subj) || s.parent && subject.Matches(plain, strings.TrimSuffix(s.subj, ".>"))
 }
 
 // appendSubjects appends the one or two subjects that the filter has in a stream.
@@ -94,11 +97,13 @@ func parseFilter(text []byte) (s subscription, code byte) {
 	return s, code
 }
 
-// subscriptions is a client's table of filters. Only the reader changes it, and holds the lock for list and logged.
+// subscriptions is a client's table of filters. Only the reader changes it, and holds the lock for list and its counts.
 type subscriptions struct {
 	conn    *conn
 	list    []*subscription // nil at free indexes
 	logged  int             // how many read the log
+	grouped int             // how many are shared and have QoS 1 or 2
+	noLocal int             // how many have the option "no local"
 	indexes map[string]int  // by filter
 	free    []int
 	codes   []byte // buffer for SUBACK and UNSUBACK
@@ -139,14 +144,22 @@ func (t *subscriptions) findSid(sid string) (sub *subscription, fromLog bool) {
 	return t.list[at], fromLog
 }
 
-// bestMatch returns the subscription with the highest QoS that wants a message of the log, or nil.
-func (t *subscriptions) bestMatch(plain []byte, seq uint64) (best *subscription) {
+// bestMatch returns the subscription with the highest QoS that wants a message of the log, or nil. The client gets the
+// message once, so the identifiers of all other subscriptions that want it are appended to ids.
+func (t *subscriptions) bestMatch(header, plain []byte, seq uint64, ids []uint32) (best *subscription, others []uint32) {
+	own := t.noLocal > 0 && string(wire.Field(header, mqttwire.FieldOrigin)) == t.conn.session.key
 	for _, s := range t.list {
-		if s.readsLog() && seq > s.since && (best == nil || s.QoS > best.QoS) && !s.hides(plain) && s.matches(plain) {
-			best = s
+		if !s.readsLog() || seq <= s.since || own && s.NoLocal || s.hides(plain) || !s.matches(plain) {
+			continue
+		}
+		if best == nil || s.QoS > best.QoS {
+			best, s = s, best
+		}
+		if s != nil && s.id != 0 {
+			ids = append(ids, s.id)
 		}
 	}
-	return best
+	return best, ids
 }
 
 func (t *subscriptions) handleSubscribe(p mqttwire.Packet) error {
@@ -159,7 +172,13 @@ func (t *subscriptions) handleSubscribe(p mqttwire.Packet) error {
 	var retained []int // indexes of the subscriptions that get retained messages
 	for f := (mqttwire.Filter{}); r.Next(&f); {
 		_, known := t.indexes[string(f.Text)]
-		code := t.addFilter(&f, r.SubscriptionID)
+		if c.settings().DowngradeQoS2 {
+			f.QoS = min(f.QoS, 1)
+		}
+		if c.bridge {
+			f.NoLocal, f.RetainAsPublished = !bytes.HasPrefix(f.Text, []byte("$share/")), true
+		}
+		code := t.addFilter(&f, r.SubscriptionID, 0)
 		t.codes = append(t.codes, code)
 		if code > 2 || c.acct == nil || f.RetainHandling == 2 || f.RetainHandling == 1 && known {
 			continue
@@ -183,29 +202,35 @@ func (t *subscriptions) handleSubscribe(p mqttwire.Packet) error {
 	return nil
 }
 
-// addFilter adds or replaces a subscription, and returns its code for the SUBACK.
-func (t *subscriptions) addFilter(f *mqttwire.Filter, id uint32) byte {
+// addFilter adds or replaces a subscription, and returns its code for the SUBACK. since is from the stored session.
+func (t *subscriptions) addFilter(f *mqttwire.Filter, id uint32, since uint64) byte {
 	c := t.conn
 	s, code := parseFilter(f.Text)
 	if code != mqttwire.CodeSuccess {
 		return code
 	}
-	s.Filter, s.id, s.user = *f, id, c.client.Identity()
+	s.Filter, s.id, s.since, s.user = *f, id, since, c.client.Identity()
 	s.Text = bytes.Clone(f.Text)
 	if c.acct == nil {
 		s.QoS = 0
+	} else if s.shared && s.QoS == 0 {
+		s.presence = groupPrefix + groupName(string(s.Text))
 	}
 	at, known := t.indexes[string(f.Text)]
 	hadQoS := known && t.list[at].QoS > 0
 	intact := known && t.list[at].user == s.user // otherwise a reload may have ended its NATS subscriptions
 	if known {
-		s.member = t.list[at].member
+		s.member, s.since = t.list[at].member, t.list[at].since
 	} else if n := len(t.free); n > 0 {
 		at, t.free = t.free[n-1], t.free[:n-1]
 	} else {
 		at = len(t.list)
 	}
-	if s.readsLog() && !hadQoS {
+	if s.QoS == 0 {
+		s.member.leaveGroup()
+		s.member = nil
+	}
+	if s.readsLog() && !hadQoS && !c.session.resuming {
 		s.since = c.log.skipExisting()
 	}
 	t.setIndex(at, &s)
@@ -214,7 +239,7 @@ func (t *subscriptions) addFilter(f *mqttwire.Filter, id uint32) byte {
 		refusal = t.subscribeNATS(at, "", s.group, nil)
 	}
 	if refusal == "" && s.QoS > 0 && !(hadQoS && intact) {
-		refusal = t.subscribeNATS(at, republishPrefix, nil, []byte{storedMark})
+		refusal = t.subscribeNATS(at, mqttstore.RepublishPrefix, nil, []byte{storedMark})
 	}
 	if refusal == "" && s.shared && s.QoS > 0 && s.member == nil {
 		if err := c.groups.joinGroup(&s); err != nil {
@@ -270,13 +295,24 @@ func (t *subscriptions) setIndex(at int, s *subscription) {
 	if at == len(t.list) {
 		t.list = append(t.list, nil)
 	}
-	if t.list[at].readsLog() {
-		t.logged--
+	if t.list[at].readsLog() && !s.readsLog() {
+		t.conn.log.endFilter(string(t.list[at].Text))
 	}
-	if s.readsLog() {
-		t.logged++
-	}
+	t.count(t.list[at], -1)
+	t.count(s, 1)
 	t.list[at] = s
+}
+
+// count adds n to the counts that s, which may be nil, belongs to.
+func (t *subscriptions) count(s *subscription, n int) {
+	if s.readsLog() {
+		t.logged += n
+	} else if s != nil && s.QoS > 0 {
+		t.grouped += n
+	}
+	if s != nil && s.NoLocal {
+		t.noLocal += n
+	}
 }
 
 func (t *subscriptions) handleUnsubscribe(p mqttwire.Packet) error {
