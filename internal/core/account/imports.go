@@ -120,6 +120,13 @@ func (d *shadow) Deliver(run []wire.Msg, _ *sublist.Sub, b *sublist.Batch) int {
 	if im.unchanged() {
 		return d.whose.Sink.Deliver(run, d.whose, b)
 	}
+	n := d.whose.Sink.Deliver(im.renameRun(run, b), d.whose, b)
+	clear(b.Renamed.Run)
+	return n
+}
+
+// renameRun returns a copy of run in b.Renamed, under the subjects of the importing account.
+func (im *StreamImport) renameRun(run []wire.Msg, b *sublist.Batch) []wire.Msg {
 	r := &b.Renamed
 	r.Run, r.Subjects = append(r.Run[:0], run...), r.Subjects[:0]
 	for i := range r.Run {
@@ -127,9 +134,7 @@ func (d *shadow) Deliver(run []wire.Msg, _ *sublist.Sub, b *sublist.Batch) int {
 		r.Subjects = im.In(r.Subjects, run[i].Subject)
 		r.Run[i].Subject = r.Subjects[at:]
 	}
-	n := d.whose.Sink.Deliver(r.Run, d.whose, b)
-	clear(r.Run)
-	return n
+	return r.Run
 }
 
 // Wanting returns the subscription of the importing account if s is the shadow of one; otherwise it returns s itself.

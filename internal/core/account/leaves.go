@@ -32,9 +32,15 @@ type Leaves struct {
 	// Past is the traffic of connections to leaf nodes and hubs that have ended.
 	Past Traffic
 
+	imported interest.Source // the shadows of other accounts' leaf nodes
+
 	mu      sync.Mutex
 	sources map[string]*source
+	edges   map[sublist.Sink]*edge
 }
+
+// LoopPrefix begins the subjects with which servers detect loops.
+const LoopPrefix = "$LDS."
 
 // Traffic counts messages and their bytes.
 type Traffic struct{ InMsgs, InBytes, OutMsgs, OutBytes atomic.Int64 }
@@ -62,7 +68,7 @@ type source struct {
 
 // NewLeaves returns the state for one account.
 func NewLeaves(e Edges) *Leaves {
-	v := &Leaves{sources: make(map[string]*source)}
+	v := &Leaves{sources: make(map[string]*source), edges: make(map[sublist.Sink]*edge)}
 	if e.Reserved {
 		v.Here = new(interest.Ledger)
 	}
@@ -72,7 +78,7 @@ func NewLeaves(e Edges) *Leaves {
 			v.Down = &interest.Ledger{Shared: true}
 		}
 	}
-	v.Loop = "$LDS." + rand.Text()
+	v.Loop = LoopPrefix + rand.Text()
 	v.change(v.Loop, "", 1)
 	return v
 }

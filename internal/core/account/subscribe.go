@@ -192,6 +192,7 @@ func (a *Account) SetImports(next *Imports) {
 	}
 	a.imports.Store(now)
 	a.recast(now.Streams)
+	a.recastEdges()
 }
 
 // imported is what an account currently imports.

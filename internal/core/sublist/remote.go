@@ -10,7 +10,7 @@ import (
 )
 
 // Remote is the interest that a connection to another server has announced for one account. It belongs to the reader of
-// that connection; any goroutine may call Len and All.
+// that connection; any goroutine may call Len, Find and All.
 //
 // Changes are collected and take effect with Apply. The table is therefore locked once for everything that one read has
 // brought, and is itself the only index.
@@ -88,6 +88,13 @@ func (r *Remote) All(fn func(*Sub) bool) {
 		return
 	}
 	r.table.All(func(s *Sub) bool { return !r.owns(s) || fn(s) })
+}
+
+// Find returns the subscription to subj and queue that is in the table, or nil.
+func (r *Remote) Find(subj, queue string) *Sub {
+	r.table.mu.Lock()
+	defer r.table.mu.Unlock()
+	return r.table.findRemote(r, unsafe.Slice(unsafe.StringData(subj), len(subj)), queue)
 }
 
 func (r *Remote) owns(s *Sub) bool { return !s.Kind.Local() && s.sidHash == r.owner }
@@ -229,43 +236,37 @@ func (t *Table) insertRemote(r *Remote, s *Sub, h uint64) (delta int32, came boo
 	case old == nil && s.IsQueue() && others >= groupsMax:
 		r.refused.Add(1)
 		return 0, false // n has other subscriptions, so it was not created for this one
-	case plain && old != nil:
-		s.hash = uint32(h)
-		if s.replace(old) {
-			t.literals.Replace((*literal)(old), (*literal)(s))
-		}
-		t.genLiteral[genOf(h)].Add(1)
+	case old != nil:
+		t.replace(old, s)
+		return int32(s.Max) - int32(old.Max), false
 	case plain:
 		t.insertLiteral(s, h, head)
-		return int32(s.Max), true
-	case old != nil:
-		if s.replace(old) {
-			n.subs.Store(s)
-		}
-		t.bumpWild(subj)
 	default:
 		t.insertWild(s, n)
-		return int32(s.Max), true
 	}
-	t.inserts.Add(1)
-	t.removes.Add(1)
-	return int32(s.Max) - int32(old.Max), false
+	return int32(s.Max), true
 }
 
 // removeRemote removes r's subscription to subj and queue, and returns its weight; 0 if there was none. The caller
 // holds the lock.
 func (t *Table) removeRemote(r *Remote, subj, queue []byte) (weight int32) {
+	s := t.findRemote(r, subj, bytesToString(queue))
+	if s == nil || !t.remove(s) {
+		return 0
+	}
+	return int32(s.Max)
+}
+
+// findRemote returns r's subscription to subj and queue, or nil. The caller holds the lock.
+func (t *Table) findRemote(r *Remote, subj []byte, queue string) *Sub {
 	var head *Sub
 	if subject.IsLiteral(subj) {
 		head = (*Sub)(t.literals.Find(uint32(Hash(subj)), subj))
 	} else if n := t.wild.find(string(subj)); n != nil {
 		head = n.subs.Load()
 	}
-	s, _ := find(head, r, bytesToString(queue))
-	if s == nil || !t.remove(s) {
-		return 0
-	}
-	return int32(s.Max)
+	s, _ := find(head, r, queue)
+	return s
 }
 
 // find searches the subscriptions to one subject for that of r to queue, and counts r's other ones before it. The time

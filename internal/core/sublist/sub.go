@@ -158,6 +158,14 @@ func NewReturn(sink Sink, subj, address []byte) *Sub {
 	return s
 }
 
+// NewStandIn returns a subscription to subj with the kind, queue group and weight of like, which is interest of another
+// server. It belongs to no Remote.
+func NewStandIn(sink Sink, subj []byte, like *Sub) *Sub {
+	s := NewSub(sink, subj, []byte(like.Queue()), nil)
+	s.Kind, s.Max, s.sidHash = like.Kind, like.Max, 0
+	return s
+}
+
 // Subject is the subject that was subscribed to.
 func (s *Sub) Subject() string { return s.key[:s.subjEnd] }
 

@@ -111,6 +111,33 @@ func (t *Table) inserted(s *Sub) {
 	t.inserts.Add(1)
 }
 
+// Replace puts s in the place of old, which is in the table and has the same subject and kind. Every match finds exactly
+// one of the two.
+func (t *Table) Replace(old, s *Sub) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.replace(old, s)
+}
+
+// replace is Replace for a caller that holds the lock.
+func (t *Table) replace(old, s *Sub) {
+	subj := s.Subject()
+	s.hash = old.hash
+	if head := s.replace(old); subject.IsLiteral(subj) {
+		if head {
+			t.literals.Replace((*literal)(old), (*literal)(s))
+		}
+		t.genLiteral[genOf(hashString(subj))].Add(1)
+	} else {
+		if head {
+			t.wild.find(subj).subs.Store(s)
+		}
+		t.bumpWild(subj)
+	}
+	t.inserts.Add(1)
+	t.removes.Add(1)
+}
+
 // Has reports whether the table contains s.
 func (t *Table) Has(s *Sub) bool {
 	t.mu.Lock()

@@ -259,6 +259,13 @@ func (t *trace) give(p *Publisher, s *sublist.Sub) int {
 // send delivers the message in p.one to the server of s by calling give, with a field that identifies the copy. A
 // server without support for tracing would deliver a message that is only to be traced.
 func (t *trace) send(p *Publisher, s *sublist.Sub, give func(m *wire.Msg) bool) bool {
+	if importer, as := account.EdgeImporter(s, p.target()); importer != nil {
+		// The other side would publish its report in the importing account, at a subject that was chosen in this one.
+		t.Events = append(t.Events, &sysapi.TraceExport{TraceEvent: now(sysapi.TraceStream), Account: importer.Name, To: string(as)})
+		m := p.forServers()[0]
+		disable(&m)
+		return t.only || give(&m)
+	}
 	who := identify(s.Sink, s)
 	if !who.Traces {
 		if t.only {

@@ -3,6 +3,7 @@ package leafnode
 import (
 	"bytes"
 
+	"dunlin/internal/core/account"
 	"dunlin/internal/core/perm"
 	"dunlin/internal/proto/jsapi"
 	"dunlin/internal/proto/routewire"
@@ -16,9 +17,6 @@ type filter struct {
 	denied *perm.Set // only the deny lists; nil if they are empty
 }
 
-// loopPrefix begins the subjects with which servers detect loops. Permissions do not apply to them.
-const loopPrefix = "$LDS."
-
 // newFilter returns the filter for the subjects that all lists allow, or nil if there is no restriction.
 func newFilter(lists ...*perm.Subjects) (*filter, error) {
 	var all perm.Subjects
@@ -27,7 +25,7 @@ func newFilter(lists ...*perm.Subjects) (*filter, error) {
 			continue
 		}
 		if l.Allow != nil {
-			all.Allow = append(append([]string{}, l.Allow...), loopPrefix+">")
+			all.Allow = append(append([]string{}, l.Allow...), account.LoopPrefix+">") // permissions do not apply to loop detection
 		}
 		all.Deny = append(all.Deny, l.Deny...)
 	}

@@ -79,6 +79,9 @@ func (c *Conn) open(name string) *Account {
 	acc.Links.Add(1)
 	in := &Account{Account: acc, sink: c.Sink(acc), pub: broker.New(acc, c.ID)}
 	in.remote = c.remote(in, c.Kind, c.Cluster, c.Own)
+	if c.Kind.Edge() {
+		acc.Attach(in.remote, in.sink, c.Kind)
+	}
 	in.pub.Kind, in.pub.Origin, in.pub.Link = c.Kind, in.sink, c.pongs
 	c.mu.Lock()
 	c.accounts[name] = in
@@ -115,6 +118,7 @@ func (in *Account) removeAll() {
 		r.RemoveAll()
 	}
 	if in.Leaves != nil {
+		in.Detach(in.sink)
 		for cluster := range in.origins {
 			in.Leaves.Part(cluster)
 		}

@@ -1,0 +1,236 @@
+package account
+
+import (
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+
+	"dunlin/internal/core/forward"
+	"dunlin/internal/core/interest"
+	"dunlin/internal/core/perm"
+	"dunlin/internal/core/sublist"
+	"dunlin/internal/proto/subject"
+	"dunlin/internal/proto/wire"
+)
+
+// Subscribers behind a leaf node or hub belong to the account, so their interest has shadows like that of a client. Such a
+// shadow keeps the kind of its connection. The rules of core/forward therefore hold across the import: what comes from a
+// hub never goes to a hub, so imports on both sides cannot form a loop.
+
+// noOrigin stands for the cluster of a leaf node's shadows on routes, as in nats-server. In the exporting account, the
+// interest is new to every cluster, including the one that it comes from.
+const noOrigin = string(interest.Origin) + "_"
+
+// edge keeps the shadows of one connection to a leaf node or hub.
+type edge struct {
+	account *Account
+	kind    forward.Kind
+	remote  *sublist.Remote
+	sink    sublist.PeerSink
+	count   sublist.Counter // in account itself
+
+	mu      sync.Mutex
+	shadows map[edgeKey][]edgeShadow
+	// relays has the sink for each import that renames, and under nil the one for all others. A publisher sends a message
+	// once for each sink, however many subscriptions match.
+	relays map[*StreamImport]*relay
+}
+
+// edgeKey identifies a subscription of the other side.
+type edgeKey struct{ subject, queue string }
+
+// edgeShadow is the part of a subscription of the other side that one import covers.
+type edgeShadow struct {
+	im  *StreamImport
+	sub *sublist.Sub
+}
+
+// Attach makes the imports of a apply to the interest of a leaf node or hub, until Detach. r must be new, and deliver to
+// sink.
+func (a *Account) Attach(r *sublist.Remote, sink sublist.PeerSink, kind forward.Kind) {
+	e := &edge{account: a, kind: kind, remote: r, sink: sink, count: r.Count}
+	r.Count = e
+	a.Leaves.mu.Lock()
+	defer a.Leaves.mu.Unlock()
+	a.Leaves.edges[sink] = e
+}
+
+// Detach undoes Attach, once the interest has been removed.
+func (a *Account) Detach(sink sublist.PeerSink) {
+	a.Leaves.mu.Lock()
+	defer a.Leaves.mu.Unlock()
+	delete(a.Leaves.edges, sink)
+}
+
+// attached returns the connections of the account by their sinks.
+func (v *Leaves) attached() map[sublist.Sink]*edge {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return maps.Clone(v.edges)
+}
+
+// Change implements sublist.Counter.
+func (e *edge) Change(subj, queue string, delta int32) {
+	e.count.Change(subj, queue, delta)
+	if e.account.imports.Load() != nil {
+		e.update(edgeKey{subj, queue})
+	}
+}
+
+// recastEdges gives the interest of leaf nodes and hubs the shadows that the imports in force require, and removes all
+// others.
+func (a *Account) recastEdges() {
+	if a.Leaves == nil {
+		return
+	}
+	edges := a.Leaves.attached()
+	if len(edges) > 0 && len(a.imports.Load().Streams) > 0 {
+		a.Subs.All(func(s *sublist.Sub) bool {
+			if s.Kind.Edge() && edges[s.Sink] != nil {
+				edges[s.Sink].update(edgeKey{s.Subject(), s.Queue()})
+			}
+			return true
+		})
+	}
+	for _, e := range edges {
+		for _, key := range e.prune() {
+			e.update(key)
+		}
+	}
+}
+
+// prune forgets the relays of imports that have ended, and returns the subscriptions that have shadows.
+func (e *edge) prune() []edgeKey {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	streams := e.account.imports.Load().Streams
+	maps.DeleteFunc(e.relays, func(im *StreamImport, _ *relay) bool { return im != nil && !slices.Contains(streams, im) })
+	return slices.Collect(maps.Keys(e.shadows))
+}
+
+// update makes the shadows of a subscription match its present state and the imports in force. It reads both under the
+// lock, so the connection's reader and a reload may call it in any order.
+func (e *edge) update(key edgeKey) {
+	for _, d := range e.recast(key) {
+		d.im.From.notice(d.sub)
+	}
+}
+
+// recast is update without the notifications. It returns the shadows that were added or removed.
+func (e *edge) recast(key edgeKey) (changed []edgeShadow) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	streams, old := e.account.imports.Load().Streams, e.shadows[key]
+	if len(streams)+len(old) == 0 {
+		return nil
+	}
+	var now []edgeShadow
+	s := e.remote.Find(key.subject, key.queue)
+	for _, im := range streams {
+		if s == nil || isBetweenServers(s.Subject()) || !subject.Overlap(s.Subject(), im.here) {
+			continue
+		}
+		both, _ := subject.Intersect(s.Subject(), im.here)
+		d := edgeShadow{im, sublist.NewStandIn(e.relay(im), im.Out(nil, []byte(both)), s)}
+		now = append(now, d)
+		at := slices.IndexFunc(old, func(d edgeShadow) bool { return d.im == im })
+		if at < 0 {
+			im.From.Subs.Insert(d.sub)
+			e.announce(d, s.Weight())
+			changed = append(changed, d)
+			continue
+		}
+		im.From.Subs.Replace(old[at].sub, d.sub)
+		e.announce(d, s.Weight()-old[at].sub.Weight())
+		old = slices.Delete(old, at, at+1)
+	}
+	for _, d := range old { // last: messages that another import also brings must not have a gap
+		d.im.From.Subs.Remove(d.sub)
+		e.announce(d, -d.sub.Weight())
+	}
+	if delete(e.shadows, key); len(now) > 0 {
+		if e.shadows == nil {
+			e.shadows = make(map[edgeKey][]edgeShadow)
+		}
+		e.shadows[edgeKey{s.Subject(), s.Queue()}] = now // the strings of key may be borrowed
+	}
+	return append(changed, old...)
+}
+
+// isBetweenServers reports whether servers subscribe to subj for their own purposes, which concern only one account.
+func isBetweenServers(subj string) bool {
+	return strings.HasPrefix(subj, LoopPrefix) || strings.HasPrefix(subj, "_GR_.") || strings.HasPrefix(subj, "$GR.")
+}
+
+// announce changes the weight of d in the interest of the exporting account.
+func (e *edge) announce(d edgeShadow, delta int) {
+	c := counter{Account: d.im.From, kind: e.kind, cluster: noOrigin}
+	if e.kind == forward.Leaf && c.Leaves != nil {
+		c.source = &c.Leaves.imported
+	}
+	c.Change(d.sub.Subject(), d.sub.Queue(), int32(delta))
+}
+
+// relay returns the sink for the shadows of im. The caller holds mu.
+func (e *edge) relay(im *StreamImport) *relay {
+	if im.unchanged() {
+		im = nil
+	}
+	if e.relays[im] == nil {
+		if e.relays == nil {
+			e.relays = make(map[*StreamImport]*relay)
+		}
+		e.relays[im] = &relay{edge: e, im: im}
+	}
+	return e.relays[im]
+}
+
+// relay passes messages of an exporting account to a leaf node or hub of the importing one.
+type relay struct {
+	edge *edge
+	im   *StreamImport // nil if subjects keep their names
+}
+
+// Deliver implements sublist.Sink.
+func (r *relay) Deliver(run []wire.Msg, s *sublist.Sub, b *sublist.Batch) int {
+	from := b.Edge
+	b.Edge = nil // the publisher's own cluster does not have the messages in this account
+	n := r.edge.sink.Deliver(r.rename(run, b), s, b)
+	b.Edge = from
+	clear(b.Renamed.Run)
+	return n
+}
+
+// DeliverQueues implements sublist.PeerSink.
+func (r *relay) DeliverQueues(m *wire.Msg, s *sublist.Sub, queues []string, b *sublist.Batch) bool {
+	from := b.Edge
+	b.Edge, b.Renamed.Run = nil, append(b.Renamed.Run[:0], *m)
+	run := r.rename(b.Renamed.Run, b)
+	taken := len(run) > 0 && r.edge.sink.DeliverQueues(&run[0], s, queues, b)
+	b.Edge = from
+	clear(b.Renamed.Run)
+	return taken
+}
+
+// rename returns run under the subjects of the importing account. It leaves out messages that would become control
+// messages, because they were not checked as such under their old names.
+func (r *relay) rename(run []wire.Msg, b *sublist.Batch) []wire.Msg {
+	if r.im == nil {
+		return run
+	}
+	return slices.DeleteFunc(r.im.renameRun(run, b), func(m wire.Msg) bool { return perm.IsControl(m.Subject) })
+}
+
+// EdgeImporter returns the importing account if s is the shadow of a leaf node's or hub's interest, and the name that subj
+// has there. Otherwise it returns nil.
+func EdgeImporter(s *sublist.Sub, subj []byte) (importer *Account, as []byte) {
+	r, ok := s.Sink.(*relay)
+	switch {
+	case !ok:
+		return nil, nil
+	case r.im != nil:
+		subj = r.im.In(nil, subj)
+	}
+	return r.edge.account, subj
+}
