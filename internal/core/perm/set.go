@@ -134,6 +134,16 @@ func (s *Set) CanSubscribe(subj, queue []byte) bool {
 	return s.subAllow.allows(subj, queue) && !s.subDeny.denies(subj, queue)
 }
 
+// CanReceiveSome is CanSubscribe for a connection that checks each message: it also accepts a subscription that is wider
+// than an entry of the allow list.
+func (s *Set) CanReceiveSome(subj, queue []byte) bool {
+	if s == nil {
+		return true
+	}
+	allowed := s.subAllow.allows(subj, queue) || !subject.IsLiteral(subj) && s.subAllow.overlaps(subj, queue)
+	return allowed && !s.subDeny.denies(subj, queue)
+}
+
 // FiltersDelivery reports whether a subscription that CanSubscribe accepts may match subjects that its owner may not
 // see, so that each message for it has to be checked with DeniesDelivery.
 func (s *Set) FiltersDelivery(subj, queue []byte) bool {

@@ -125,7 +125,7 @@ func (e *entrance) interest(wants bool) {
 		}
 		return
 	}
-	if r := c.rights.Load(); wants && (r.private(p.Subject) || r.answers == nil && !r.out.interest().CanSubscribe(p.Subject, p.Queue)) {
+	if r := c.rights.Load(); wants && (r.private(p.Subject) || r.answers == nil && !r.out.allowsSome(p.Subject, p.Queue)) {
 		return
 	}
 	if wants && !c.room() {

@@ -40,12 +40,17 @@ func newFilter(lists ...*perm.Subjects) (*filter, error) {
 	return &f, err
 }
 
-// interest returns the subscriptions that may be announced for messages in the filter's direction.
-func (f *filter) interest() *perm.Set {
+// lists returns the permissions of the filter's direction.
+func (f *filter) lists() *perm.Set {
 	if f == nil {
 		return nil
 	}
 	return f.all
+}
+
+// allowsSome reports whether a subscription may match messages that may pass.
+func (f *filter) allowsSome(subj, queue []byte) bool {
+	return f.lists().CanReceiveSome(subj, queue)
 }
 
 // allows reports whether a message to subj may pass, for a queue group unless queue is empty.

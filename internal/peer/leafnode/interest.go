@@ -16,18 +16,13 @@ func (c *Conn) newTeller() *announce.Teller {
 	return announce.New(announce.Config{
 		Conn: &c.Conn.Conn, Group: c.Group, Unfit: c.Unfit,
 		Line: func(dst []byte, _ string, ch *interest.Change, weight int) []byte {
-			if c.rights.Load().private([]byte(ch.Subject)) {
+			if !c.rights.Load().announces([]byte(ch.Subject), []byte(ch.Queue)) {
 				return dst
 			}
 			return routewire.AppendLeafInterest(dst, ch.Subject, ch.Queue, weight)
 		},
 		Size: func(_, subj, queue string) int { return routewire.InterestSize("", subj, queue) },
-		Allowed: func() *perm.Set {
-			if r := c.rights.Load(); r != nil && r.replies == nil { // otherwise any subject may be a reply subject
-				return r.in.interest()
-			}
-			return nil
-		},
+		Allowed: func() *perm.Set { return nil }, // Line decides, and rights never change on a connection
 		Carries: func(name string) bool { return name == c.account.Name },
 		Watch: func(acc *account.Account) *interest.Cursor {
 			v := acc.Leaves

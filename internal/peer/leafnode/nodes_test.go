@@ -163,6 +163,28 @@ func TestLeafRights(t *testing.T) {
 	up.Want("MSG inbox 3 1", "!", "MSG up.end 1 1", "+")
 }
 
+// TestLeafWideSubscriptions: a subscription that is wider than an allow list gets what the list allows, on either side.
+func TestLeafWideSubscriptions(t *testing.T) {
+	h := topo.StartHub(t, "H", func(o *server.Options) {
+		o.Auth.Users = []*authn.User{{Name: "office", Password: "office"}, {Name: "shop", Password: "pw", Permissions: &perm.Permissions{
+			Publish: &perm.Subjects{Allow: []string{"orders.shop1.>"}}, Subscribe: &perm.Subjects{Allow: []string{"prices.shop1.>"}},
+		}}}
+	})
+	l := topo.StartLeaf(t, "L", func(o *server.Options) { o.LeafNodes.Remotes[0].URLs[0].User = url.UserPassword("shop", "pw") }, h)
+	office, till := testkit.JoinAs(t, h, "office"), testkit.JoinAs(t, l, "till")
+	for what, pair := range map[string][2]*testkit.Client{"orders": {till, office}, "prices": {office, till}} {
+		from, to := pair[0], pair[1]
+		for _, wide := range []string{what + ".>", what + ".*.x", what + ".> group"} {
+			to.Send("SUB %s 1\r\n", wide)
+			from.Reached(to, what+".shop1.x")
+			from.Send("PUB %s.shop2.x 1\r\n-\r\nPUB %[1]s.shop1.x 1\r\n+\r\n", what)
+			to.Want("MSG "+what+".shop1.x 1 1", "+")
+			to.Send("UNSUB 1\r\n")
+			unanswered(t, from, what+".shop1.x")
+		}
+	}
+}
+
 // TestLeafReturns: when a hub returns at the same address, the leaf node reconnects and announces everything again.
 func TestLeafReturns(t *testing.T) {
 	h := topo.StartHub(t, "H", nil)

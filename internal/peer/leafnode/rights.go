@@ -115,3 +115,9 @@ func (r *rights) lets(subj []byte, queues []string) bool {
 	}
 	return true
 }
+
+// announces reports whether the other side is told about a subscription on this side. If replies are allowed, any subject
+// may be that of a reply.
+func (r *rights) announces(subj, queue []byte) bool {
+	return !r.private(subj) && (r.replies != nil || r.in.allowsSome(subj, queue))
+}

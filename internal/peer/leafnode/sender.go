@@ -6,7 +6,7 @@ import "dunlin/internal/core/perm"
 func (o *outlet) Permissions() perm.Set {
 	r := o.conn.rights.Load()
 	if r.answers != nil {
-		return perm.Directions(r.here.interest(), nil)
+		return perm.Directions(r.here.lists(), nil)
 	}
-	return perm.Directions(r.here.interest(), r.out.interest())
+	return perm.Directions(r.here.lists(), r.out.lists())
 }
