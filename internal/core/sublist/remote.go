@@ -1,6 +1,7 @@
 package sublist
 
 import (
+	"slices"
 	"sync"
 	"sync/atomic"
 	"unsafe"
@@ -196,24 +197,37 @@ func (r *Remote) changed(subj, queue string, delta int32, cameOrWent bool) {
 	}
 }
 
-// RemoveAll removes all interest and applies that.
-func (r *Remote) RemoveAll() {
-	r.Apply()
-	all := make([]*Sub, 0, r.Len())
-	r.All(func(s *Sub) bool { all = append(all, s); return true })
-	for len(all) > 0 {
-		some := all[:min(len(all), applyMax)]
-		r.table.mu.Lock()
-		for _, s := range some {
-			r.table.remove(s)
-		}
-		r.table.mu.Unlock()
-		for _, s := range some {
-			r.changed(s.Subject(), s.Queue(), -int32(s.Max), true)
-		}
-		all = all[len(some):]
+// RemoveAll removes all interest of remotes, which belong to one table. It scans the table only once.
+func RemoveAll(remotes ...*Remote) {
+	byOwner, n := make(map[uint32]*Remote, len(remotes)), 0
+	for _, r := range remotes {
+		r.Apply()
+		byOwner[r.owner] = r
+		n += r.Len()
 	}
-	r.count.Store(0)
+	if n == 0 {
+		return
+	}
+	t, all := remotes[0].table, make([]*Sub, 0, n)
+	t.All(func(s *Sub) bool {
+		if !s.Kind.Local() && byOwner[s.sidHash] != nil {
+			all = append(all, s)
+		}
+		return true
+	})
+	for some := range slices.Chunk(all, applyMax) {
+		t.mu.Lock()
+		for _, s := range some {
+			t.remove(s)
+		}
+		t.mu.Unlock()
+		for _, s := range some {
+			byOwner[s.sidHash].changed(s.Subject(), s.Queue(), -int32(s.Max), true)
+		}
+	}
+	for _, r := range remotes {
+		r.count.Store(0)
+	}
 }
 
 // insertRemote adds s, whose subject has the hash h, or replaces the same subscription with a different weight. It

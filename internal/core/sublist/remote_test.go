@@ -100,7 +100,7 @@ func TestRemoteInterest(t *testing.T) {
 	want("lies", "C g:B*1048576 g:C*1 h:B*1")
 
 	for _, r := range []*sublist.Remote{b1, b2, c1} {
-		r.RemoveAll()
+		sublist.RemoveAll(r)
 		if r.Len() != 0 {
 			t.Errorf("%d left", r.Len())
 		}
@@ -199,7 +199,7 @@ func TestRemoteGroupsBound(t *testing.T) {
 	if r.Apply(); !strings.HasPrefix(peers(&table, "a.b"), "B ") {
 		t.Error("plain interest was refused because of many queue groups")
 	}
-	r.RemoveAll()
+	sublist.RemoveAll(r)
 	if got := peers(&table, "a.b"); got != "q:C*3 q:C*3" && got != "q:C*6" {
 		t.Errorf("left: %q", got)
 	}

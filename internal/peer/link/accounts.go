@@ -1,9 +1,9 @@
 package link
 
 import (
-	"bytes"
 	"fmt"
 	"log/slog"
+	"slices"
 
 	"dunlin/internal/core/account"
 	"dunlin/internal/core/forward"
@@ -24,7 +24,8 @@ type Account struct {
 	home    *Account                   // publishes replies that have come back: see comeHome
 	remote  *sublist.Remote            // the other server's interest
 	origins map[string]*sublist.Remote // the interest of leaf nodes there, by their cluster
-	edges   map[string][]byte          // names of clusters from which messages have come
+	changed map[string]*sublist.Remote // the origins with interest that has not been applied
+	edge    []byte                     // memory for the name of the cluster from which messages come
 	active  bool                       // has published since the last flush
 	dirty   bool                       // some interest has not been applied
 	remaps  bool                       // see Remap
@@ -33,9 +34,6 @@ type Account struct {
 
 // Sink is the receiving end of what the other server wants.
 func (in *Account) Sink() sublist.PeerSink { return in.sink }
-
-// originsMax limits the number of clusters of leaf nodes per server.
-const originsMax = 1024
 
 // All yields the interest of the other server itself, and that of each cluster of its leaf nodes.
 func (in *Account) All(yield func(*sublist.Remote) bool) {
@@ -114,9 +112,8 @@ func (c *Conn) Drop(name string) {
 }
 
 func (in *Account) removeAll() {
-	for r := range in.All {
-		r.RemoveAll()
-	}
+	in.changed = nil
+	sublist.RemoveAll(slices.Collect(in.All)...)
 	if in.Leaves != nil {
 		in.Detach(in.sink)
 		for cluster := range in.origins {
@@ -175,15 +172,8 @@ func (in *Account) FromLeaf(origin []byte) {
 		in.pub.Edge = nil
 		return
 	}
-	name, known := in.edges[string(origin)]
-	if !known {
-		name = bytes.Clone(origin)
-		if in.edges == nil || len(in.edges) == originsMax {
-			in.edges = make(map[string][]byte)
-		}
-		in.edges[string(name)] = name
-	}
-	in.pub.Edge = name
+	in.edge = append(in.edge[:0], origin...)
+	in.pub.Edge = in.edge
 }
 
 // Publish delivers m, which the other server has sent. One member of each group in queues receives it; with alone,
@@ -333,9 +323,7 @@ func (c *Conn) comeBack(in *Account, m *wire.Msg) *broker.Publisher {
 func (c *Conn) Wants(in *Account, origin, subj, queue []byte, weight int, wants bool) {
 	r := in.remote
 	if origin != nil {
-		if r = c.origin(in, string(origin)); r == nil {
-			return
-		}
+		r = c.origin(in, origin)
 	}
 	if wants {
 		r.Add(subj, queue, weight)
@@ -348,9 +336,14 @@ func (c *Conn) Wants(in *Account, origin, subj, queue []byte, weight int, wants 
 	}
 }
 
-func (c *Conn) origin(in *Account, name string) *sublist.Remote {
+// origin returns the interest of a cluster of leaf nodes, for a change.
+func (c *Conn) origin(in *Account, cluster []byte) *sublist.Remote {
+	if r := in.changed[string(cluster)]; r != nil {
+		return r
+	}
+	name := string(cluster)
 	r := in.origins[name]
-	if r == nil && len(in.origins) < originsMax {
+	if r == nil {
 		var own *interest.Source
 		if in.Leaves != nil {
 			own = in.Leaves.Join(name)
@@ -363,7 +356,22 @@ func (c *Conn) origin(in *Account, name string) *sublist.Remote {
 		in.origins[name] = r
 		c.mu.Unlock()
 	}
+	if in.changed == nil {
+		in.changed = make(map[string]*sublist.Remote)
+	}
+	in.changed[name] = r
 	return r
+}
+
+// dropOrigin forgets a cluster of leaf nodes that has no interest left. Leaf nodes without a name have a new one after
+// each restart.
+func (c *Conn) dropOrigin(in *Account, name string) {
+	c.mu.Lock()
+	delete(in.origins, name)
+	c.mu.Unlock()
+	if in.Leaves != nil {
+		in.Leaves.Part(name)
+	}
 }
 
 // Settle applies everything that has been read so far.
@@ -376,9 +384,13 @@ func (c *Conn) Settle() {
 
 func (c *Conn) applyInterest() {
 	for i, in := range c.dirty {
-		for r := range in.All {
-			c.apply(in, r)
+		c.apply(in, in.remote)
+		for name, r := range in.changed {
+			if c.apply(in, r); r.Len() == 0 {
+				c.dropOrigin(in, name)
+			}
 		}
+		in.changed = nil
 		in.dirty = false
 		c.dirty[i] = nil
 		if in.remote.Count != nil {
