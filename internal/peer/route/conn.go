@@ -43,6 +43,10 @@ type Conn struct {
 	own         bool // the connection belongs to one account; set before it is registered
 	replicates  bool // it only carries replication, no interest or messages; set before it is registered
 
+	// Both are nil unless the other server is too old to tell the origins of interest apart.
+	heardOrigins heardOrigins
+	toldWeights  toldWeights
+
 	remote    atomic.Pointer[routewire.Info] // the other server's last INFO
 	wanted    atomic.Pointer[perm.Set]       // what the other server imports; nil = all
 	reg       atomic.Pointer[mesh.Register]

@@ -249,7 +249,9 @@ func (c *Conn) introduced(info *routewire.Info) {
 	c.ReadWide(true)
 	c.peerHeaders = info.Headers
 	c.peerLeaves = info.LNOC || info.LN
-	c.parser.LeafOrigin = c.peerLeaves
+	if c.parser.LeafOrigin = info.LNOCU || info.LN; !c.parser.LeafOrigin {
+		c.heardOrigins, c.toldWeights = make(heardOrigins), make(toldWeights)
+	}
 	c.parser.MaxControlLine, c.parser.MaxPayload = c.cfg.MaxLine, c.cfg.MaxPayload
 	c.remote.Store(info)
 	c.heed(info)

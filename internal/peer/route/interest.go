@@ -121,18 +121,25 @@ func (c *Conn) newTeller() *announce.Teller {
 		Conn: &c.Conn.Conn, Group: c.Group, Unfit: c.Unfit,
 		Line: func(dst []byte, account string, ch *interest.Change, weight int) []byte {
 			switch {
-			case ch.Origin != "" && c.peerLeaves:
+			case c.toldWeights != nil:
+				return c.toldWeights.appendLine(dst, account, name(account), ch, weight, c.peerLeaves)
+			case ch.Origin != "":
 				return routewire.AppendOriginInterest(dst, ch.Origin, name(account), ch.Subject, ch.Queue, weight)
 			case weight > 0:
 				return routewire.AppendInterest(dst, name(account), ch.Subject, ch.Queue, weight)
-			case ch.Origin != "":
-				return dst // clients here may want it, too, and such an old server cannot tell the two apart
 			}
 			return routewire.AppendNoInterest(dst, name(account), ch.Subject, ch.Queue)
 		},
 		Size:    func(account, subj, queue string) int { return routewire.InterestSize(name(account), subj, queue) },
 		Allowed: func() *perm.Set { return c.config.Load().Import },
 		Carries: func(account string) bool { return c.peer.tells(account, c.reg.Load().Slot) },
+		Watch: func(acc *account.Account) *interest.Cursor {
+			if acc.Interest == nil {
+				return nil
+			}
+			delete(c.toldWeights, acc.Name) // the connection may have carried the account before
+			return acc.Interest.Watch()
+		},
 	})
 }
 

@@ -173,6 +173,9 @@ func (c *Conn) interest(wants bool) {
 	if wants && c.cfg.Export != nil && !c.cfg.Export.CanSubscribe(p.Subject, p.Queue) {
 		return
 	}
+	if c.heardOrigins != nil {
+		c.heardOrigins.replace(c, in, wants)
+	}
 	c.Wants(in, p.Origin, p.Subject, p.Queue, p.Weight, wants)
 }
 
