@@ -93,9 +93,9 @@ type peer struct {
 }
 
 // replacedBy reports whether next is the same leaf node. A server may connect several of its accounts to one account of
-// the hub.
+// the hub, and nats-server before 2.10 does not say which one a connection is for.
 func (p *peer) replacedBy(next *peer) bool {
-	return next.id != "" && p.id == next.id && p.account == next.account
+	return next.account != "" && p.id == next.id && p.account == next.account
 }
 
 // newConn creates a connection for nc. web is nil without WebSocket, remote is nil if nc was accepted.

@@ -143,8 +143,12 @@ func (c *Conn) connected(arg []byte) {
 	if id == nil {
 		return
 	}
+	server := m.ServerID
+	if !isName(server) { // routes need a name for the origin of its interest, which no other leaf node has
+		server = fmt.Sprintf("%s-%d", c.cfg.Info.ServerID, c.ID)
+	}
 	p := &peer{
-		id: m.ServerID, name: m.Name, cluster: cmp.Or(m.Cluster, m.ServerID), account: m.RemoteAccount, headers: m.Headers && c.cfg.Info.Headers, traces: m.Traces(),
+		id: server, name: m.Name, cluster: cmp.Or(m.Cluster, server), account: m.RemoteAccount, headers: m.Headers && c.cfg.Info.Headers, traces: m.Traces(),
 		streams: m.JetStream, domain: m.Domain, version: m.Version,
 	}
 	if !c.account.Admit(c.nodes.replaces(c.account, p)) {
@@ -183,7 +187,7 @@ func (c *Conn) unfit(m *routewire.LeafConnect) (reason sysapi.CloseReason, text 
 		return sysapi.MinimumVersionRequired, fmt.Sprintf("connection rejected since minimum version required is %q", c.cfg.MinVersion)
 	case own != "" && m.Cluster == own:
 		return sysapi.ClusterNamesIdentical, textSameCluster
-	case !isName(cmp.Or(m.Cluster, m.ServerID)):
+	case m.Cluster != "" && !isName(m.Cluster):
 		return sysapi.ProtocolViolation, "the leaf node has no valid cluster name"
 	}
 	return sysapi.NotClosed, ""

@@ -22,7 +22,6 @@ func TestLeafInput(t *testing.T) {
 		"a client":                     "CONNECT {\"lang\":\"go\",\"verbose\":false}\r\n",
 		"a line without end":           "CONNECT " + strings.Repeat("x", 1<<20),
 		"denied subjects that are not": "CONNECT {\"server_id\":\"N1\",\"deny_pub\":[\"a..b\",\" \"]}\r\n",
-		"no name at all":               "CONNECT {}\r\n",
 		"a cluster name with blanks":   "CONNECT {\"server_id\":\"N1\",\"cluster\":\"a b\\r\\nRS+ x\"}\r\n",
 		"a cluster name without end":   "CONNECT {\"server_id\":\"N1\",\"cluster\":\"" + strings.Repeat("x", 300) + "\"}\r\n",
 		"compression, and then none":   "INFO {\"compression\":\"s2_fast\"}\r\n" + connect + "PING\r\n",
@@ -52,5 +51,26 @@ func TestLeafInput(t *testing.T) {
 	from.Send("PUB ok 1\r\nx\r\n")
 	from.Sync()
 	for line := c.Line(); !strings.HasPrefix(line, "LMSG ok"); line = c.Line() {
+	}
+}
+
+// TestLeafWithoutNames: a leaf node need not name its cluster, itself or its account. Two such connections are two leaf
+// nodes, on every server of the hub.
+func TestLeafWithoutNames(t *testing.T) {
+	for _, connect := range []string{`{}`, `{"name":"edge"}`, `{"server_id":"N1"}`} {
+		h := hubs(t, 2, nil)
+		var leaves [2]*testkit.Client
+		for i := range leaves {
+			leaves[i] = testkit.Dial(t, h[0].LeafNodeAddr().String())
+			leaves[i].Send("CONNECT %s\r\nLS+ to.%d\r\n", connect, i)
+			leaves[i].Sync()
+		}
+		from := testkit.Join(t, h[1].Address(), "")
+		from.Reached(leaves[0], "to.0")
+		from.Reached(leaves[1], "to.1")
+		if !strings.Contains(connect, "server_id") {
+			leaves[0].Send("LMSG to.1 1\r\nx\r\n")
+			leaves[1].Want("LMSG to.1 1", "x")
+		}
 	}
 }

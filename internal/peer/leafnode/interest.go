@@ -21,7 +21,7 @@ func (c *Conn) newTeller() *announce.Teller {
 			}
 			return routewire.AppendLeafInterest(dst, ch.Subject, ch.Queue, weight)
 		},
-		Size: func(_, subj, queue string) int { return routewire.InterestSize("", subj, queue) },
+		Size:    func(_, subj, queue string) int { return routewire.InterestSize("", subj, queue) },
 		Allowed: func() *perm.Set { return nil }, // Line decides, and rights never change on a connection
 		Carries: func(name string) bool { return name == c.account.Name },
 		Watch: func(acc *account.Account) *interest.Cursor {

@@ -45,7 +45,7 @@ func TestLeafReplaced(t *testing.T) {
 	var conns [2]*testkit.Client
 	for i := range conns {
 		conns[i] = testkit.Dial(t, h.LeafNodeAddr().String())
-		conns[i].Send("CONNECT {\"server_id\":\"N1\",\"name\":\"raw\"}\r\nLS+ a\r\n")
+		conns[i].Send("CONNECT {\"server_id\":\"N1\",\"name\":\"raw\",\"remote_account\":\"A\"}\r\nLS+ a\r\n")
 		conns[i].Sync()
 	}
 	if rest := strings.Join(conns[0].Rest(), " "); !strings.Contains(rest, "Duplicate Remote LeafNode Connection") {
