@@ -30,6 +30,12 @@ func edges() []composition {
 // server i of the hub, if there is one.
 func serveEdge(t *testing.T, kinds composition, s setup) *edge {
 	t.Helper()
+	return serveEdgeAs(t, kinds, s, s.node, "")
+}
+
+// serveEdgeAs is serveEdge for leaf nodes with their own configuration, and with more keys in their remotes.
+func serveEdgeAs(t *testing.T, kinds composition, s setup, leaf, remote string) *edge {
+	t.Helper()
 	center, far, _ := strings.Cut(string(kinds), "/")
 	var ports []int
 	for range center {
@@ -55,8 +61,8 @@ func serveEdge(t *testing.T, kinds composition, s setup) *edge {
 		must(t, err)
 		n := &served{t: t, binary: program(t, far[i]), config: target.Config{
 			Dir: t.TempDir(), Port: port, HTTP: http,
-			Text: fmt.Sprintf("server_name: L%d\nlisten: \"127.0.0.1:%d\"\nhttp: \"127.0.0.1:%d\"\n%s\nleafnodes { remotes: [{ url: \"nats-leaf://127.0.0.1:%d\" }] }\n",
-				i, port, http, s.node, ports[i%len(ports)]),
+			Text: fmt.Sprintf("server_name: L%d\nlisten: \"127.0.0.1:%d\"\nhttp: \"127.0.0.1:%d\"\n%s\nleafnodes { remotes: [{ url: \"nats-leaf://127.0.0.1:%d\"\n%s }] }\n",
+				i, port, http, leaf, ports[i%len(ports)], remote),
 		}}
 		n.start()
 		e.leaves = append(e.leaves, n)
