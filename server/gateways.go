@@ -196,7 +196,7 @@ func (s gatewaySubsystem) compile(r *rules) error {
 			NewReplies: true, InterestOnly: true, Dunlin: version.Dunlin, PoolSize: config.DefaultPoolSize, Compression: o.Compression.Mode,
 		},
 		Config: link.Config{
-			AuthTimeout: o.AuthTimeout, PingInterval: min(opts.PingInterval, config.RoutePingIntervalMax), MaxPingsOut: opts.MaxPingsOut,
+			AuthTimeout: o.AuthTimeout, PingInterval: min(cmp.Or(o.PingInterval, opts.PingInterval), config.GatewayPingIntervalMax), MaxPingsOut: cmp.Or(o.MaxPingsOut, opts.MaxPingsOut),
 			MaxPayload: routePayload, MaxLine: routeLine(opts.MaxControlLine), Tracing: tracing(opts),
 		},
 		Remotes: make(map[string]gateway.Remote), Compression: o.Compression.Mode, Thresholds: o.Compression.RTTThresholds,

@@ -128,11 +128,11 @@ func (s leafSubsystem) compile(r *rules) error {
 			APILevel: apiLevel, InfoOnConnect: true, Dunlin: version.Dunlin,
 		},
 		Config: link.Config{
-			AuthTimeout: o.AuthTimeout, PingInterval: min(opts.PingInterval, config.LeafPingIntervalMax), MaxPingsOut: opts.MaxPingsOut,
+			AuthTimeout: o.AuthTimeout, PingInterval: cmp.Or(o.PingInterval, min(opts.PingInterval, config.LeafPingIntervalMax)), MaxPingsOut: cmp.Or(o.MaxPingsOut, opts.MaxPingsOut),
 			MaxPayload: routePayload, MaxLine: routeLine(opts.MaxControlLine), Tracing: tracing(opts),
 		},
 		Reconnect: o.Reconnect, NoAdvertise: o.NoAdvertise, Compression: o.Compression.Mode, Thresholds: o.Compression.RTTThresholds, MinVersion: o.MinVersion, MaxSubs: max(opts.MaxSubs, 0),
-		Streams: opts.JetStream || s.cluster != nil || s.gateways != nil,
+		Streams: opts.JetStream || s.cluster != nil || s.gateways != nil, DefaultDomains: opts.DefaultDomains, PatientPings: o.PingInterval > 0,
 	}
 	if host, port, err := config.AdvertiseAddress(o.Advertise, o.Port); err == nil && host != "" {
 		cfg.Advertise = net.JoinHostPort(host, strconv.Itoa(port))
@@ -144,8 +144,13 @@ func (s leafSubsystem) compile(r *rules) error {
 			return fmt.Errorf("websocket: %w", err)
 		}
 	}
-	if cfg.Auth, err = r.leafAuth(); err != nil {
+	if cfg.Auth, err = r.leafAuth(""); err != nil {
 		return fmt.Errorf("leafnodes: %w", err)
+	}
+	if cfg.WebAuth = cfg.Auth; opts.WebSocket.Auth.NoAuthUser != "" {
+		if cfg.WebAuth, err = r.leafAuth(opts.WebSocket.Auth.NoAuthUser); err != nil {
+			return fmt.Errorf("leafnodes over WebSocket: %w", err)
+		}
 	}
 	if t := o.TLS; t != nil {
 		if cfg.TLS, cfg.PinnedCerts, err = r.listenerTLS("leafnodes.tls", ocsp.Leaf, t, nil); err != nil {
@@ -172,9 +177,10 @@ func (s leafSubsystem) compile(r *rules) error {
 }
 
 // leafAuth decides which leaf nodes may connect: the users of the leafnodes block or, if it has none, the users of the
-// client port.
-func (r *rules) leafAuth() (*authn.Authenticator, error) {
+// client port. In that case, noAuthUser replaces the server's no_auth_user, unless it is empty.
+func (r *rules) leafAuth(noAuthUser string) (*authn.Authenticator, error) {
 	auth, o := r.opts.Auth, &r.opts.LeafNodes
+	auth.NoAuthUser = cmp.Or(noAuthUser, auth.NoAuthUser)
 	if len(o.Auth.Users) > 0 {
 		auth = o.Auth
 	}

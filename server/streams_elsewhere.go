@@ -57,16 +57,35 @@ func streamImports(o *Options, a, system *account.Account, own []*account.Servic
 	return list
 }
 
-// domainMappings are for clients of a that name the domain of the streams, here or on other servers. They then need the
-// same permissions as other clients. An import of such subjects replaces these mappings.
-func domainMappings(o *Options, a *account.Account, imports []*Import) (rules []mapping.Rule) {
-	if d := o.DefaultDomains[a.Name]; d != "" && !o.JetStream {
-		prefix := "$JS." + d + ".API."
+// domainMappings are those for the domains of a's streams.
+func domainMappings(o *Options, a *account.Account, imports []*Import) []mapping.Rule {
+	if domain := defaultDomain(o, a); domain != "" {
+		prefix := "$JS." + domain + ".API."
+		var rules []mapping.Rule
 		for from, to := range map[string]string{"$JS.API.>": prefix + ">", "$KV.>": prefix + "$KV.>", "$OBJ.>": prefix + "$OBJ.>"} {
 			rules = append(rules, mapping.Rule{Source: from, Destinations: []mapping.Destination{{Subject: to, Weight: 100}}})
 		}
-		return rules
+		if !o.JetStream || streamLimits(o, a) == nil {
+			return rules
+		}
+		return append(rules, ownDomainMappings(o, a, imports)...)
 	}
+	return ownDomainMappings(o, a, imports)
+}
+
+// defaultDomain returns the domain for a's calls without one, or "" if they stay as they are. As in nats-server, an account
+// that enables JetStream keeps its own streams, but the global account, which has them implicitly, does not.
+func defaultDomain(o *Options, a *account.Account) string {
+	domain := o.DefaultDomains[a.Name]
+	if o.JetStream && streamLimits(o, a) != nil && (a.Name != account.Global || domain == o.Streams.Domain) {
+		return ""
+	}
+	return domain
+}
+
+// ownDomainMappings are for clients of a that name the domain of the streams, here or on other servers. They then need the
+// same permissions as other clients. An import of such subjects replaces these mappings.
+func ownDomainMappings(o *Options, a *account.Account, imports []*Import) (rules []mapping.Rule) {
 	domain, elsewhere := o.Streams.Domain, streamsElsewhere(o, a)
 	switch {
 	case o.Streams.Beside():

@@ -2,6 +2,8 @@ package account
 
 import (
 	"crypto/rand"
+	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 
@@ -147,6 +149,14 @@ func (a *Account) Await(subj string, delta int32) {
 	if a.Leaves != nil {
 		a.Leaves.changeDown(subj, "", delta)
 	}
+}
+
+// EdgeAnswers reports whether a leaf node or hub of this cluster serves a call of the JetStream API.
+func (a *Account) EdgeAnswers(call []byte) bool {
+	serves := func(s *sublist.Sub) bool { return s.Kind.Falls() && strings.HasPrefix(s.Subject(), "$JS.API.") }
+	var found sublist.Result
+	a.Subs.Match(call, &found)
+	return slices.ContainsFunc(found.Edges, serves) || slices.ContainsFunc(found.Peers, serves) || a.Subs.Below([]byte("$JS.API"), serves)
 }
 
 // remap counts the source subjects of mappings.

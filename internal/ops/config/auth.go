@@ -204,6 +204,7 @@ func (r *reader) finish() {
 		r.callout(r.auth.callout)
 	}
 	r.checkDefaultDomains()
+	r.checkExtension()
 }
 
 // callout checks what the service decides about.

@@ -31,6 +31,8 @@ type Gateway struct {
 	Remotes        []*RemoteGateway
 	Compression    Compression // between Dunlin clusters
 
+	PingInterval  time.Duration // default: that of clients; at most GatewayPingIntervalMax
+	MaxPingsOut   int           // default: that of clients
 	WriteDeadline time.Duration
 	WriteTimeout  string // default (retry), close, retry
 }
@@ -44,6 +46,9 @@ type RemoteGateway struct {
 
 // DefaultGatewayPort is that of a URL that names none.
 const DefaultGatewayPort = 7222
+
+// GatewayPingIntervalMax is the longest time between two PINGs to another cluster.
+const GatewayPingIntervalMax = 15 * time.Second
 
 // Enabled says whether the cluster has gateways.
 func (g *Gateway) Enabled() bool { return g.Port != 0 }

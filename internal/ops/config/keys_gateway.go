@@ -30,6 +30,13 @@ var gatewayKeys = schema{title: "gateway", keys: []*key{
 			g := ctx.(*Gateway)
 			g.Remotes = append(g.Remotes, child.(*RemoteGateway))
 		}},
+	{name: "ping_interval", takes: tDuration, def: "ping_interval of the server, at most 15s", doc: "Time between two PINGs to another cluster, at most 15 seconds.", advise: func(v *conflang.Value) string {
+		if duration(v) > GatewayPingIntervalMax {
+			return "longer than the maximum for gateways; 15s is used"
+		}
+		return ""
+	}, bind: in(func(g *Gateway) any { return &g.PingInterval })},
+	{name: "ping_max", takes: tInt, def: "ping_max of the server", doc: "Number of unanswered PINGs after which a gateway is closed as stale.", bind: in(func(g *Gateway) any { return &g.MaxPingsOut })},
 	{name: "write_deadline", takes: tDuration, def: "write_deadline of the server", doc: "Maximum time for a write to another cluster.", bind: in(func(g *Gateway) any { return &g.WriteDeadline })},
 	{name: "write_timeout", takes: tStr, words: writeTimeouts, def: "default", check: exactWord(writeTimeouts), doc: "What happens at the write deadline; the default retries.", bind: in(func(g *Gateway) any { return &g.WriteTimeout })},
 }}

@@ -1,8 +1,10 @@
 package config
 
 import (
+	"cmp"
 	"fmt"
 	"net/url"
+	"slices"
 
 	"github.com/nats-io/nkeys"
 
@@ -38,6 +40,8 @@ var leafKeys = schema{title: "leafnodes", keys: []*key{
 		inner: compressionKey.inner},
 	{name: "isolate_leafnode_interest", alias: []string{"isolate"}, takes: tBool, def: "false", doc: "Do not announce the interest of one leaf node to others: see [leaf nodes](leafnodes.md#isolation).", bind: in(func(l *LeafNodes) any { return &l.Isolate })},
 	{name: "dial_timeout", takes: tDuration, def: "1s", doc: "Time to connect to a hub, for remotes that do not set it.", bind: in(func(l *LeafNodes) any { return &l.DialTimeout })},
+	{name: "ping_interval", takes: tDuration, def: "ping_interval of the server, at most 10s", doc: "Time between two PINGs to a leaf node or hub.", bind: in(func(l *LeafNodes) any { return &l.PingInterval })},
+	{name: "ping_max", takes: tInt, def: "ping_max of the server", doc: "Number of unanswered PINGs after which the connection is closed as stale.", bind: in(func(l *LeafNodes) any { return &l.MaxPingsOut })},
 	{name: "write_deadline", takes: tDuration, def: "write_deadline of the server", doc: "Maximum time for a write.", bind: in(func(l *LeafNodes) any { return &l.WriteDeadline })},
 	{name: "write_timeout", takes: tStr, words: writeTimeouts, def: "default", check: exactWord(writeTimeouts), doc: "What happens at the write deadline; the default retries.", bind: in(func(l *LeafNodes) any { return &l.WriteTimeout })},
 }}
@@ -201,4 +205,17 @@ func ofLeafUser(keys []*key) []*key {
 		keys[i] = &own
 	}
 	return keys
+}
+
+// checkExtension warns if nats-server would try to join the JetStream of a hub without being asked to: in a cluster whose
+// system account has a remote. The hub's domain is not known here. An extension_hint has a warning of its own.
+func (r *reader) checkExtension() {
+	o := r.o
+	_, hinted := o.places["jetstream.extension_hint"]
+	extends := func(to *RemoteLeaf) bool {
+		return to.Account == cmp.Or(o.SystemAccount, "$SYS") && !slices.ContainsFunc(to.DenyImports, func(s string) bool { return subject.Covers(s, "$NRG.>") })
+	}
+	if o.JetStream && !hinted && (o.Cluster.Enabled() || o.Gateway.Enabled()) && slices.ContainsFunc(o.LeafNodes.Remotes, extends) {
+		r.note(o.places["leafnodes.remotes"], "this leaf node keeps its own streams and does not extend the JetStream of its hub, as nats-server would if both have the same domain; give each its own domain, and set jetstream.extension_hint to no_extend")
+	}
 }

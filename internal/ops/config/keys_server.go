@@ -48,7 +48,7 @@ var listenerKeys = []*key{
 	{name: "server_tags", takes: tStrOrs, reload: true, doc: "Words that describe this server, for placement and filters; stored in lower case.", bind: opt(func(o *Options) any { return &o.Tags }),
 		set: setOpt(func(_ *reader, o *Options, _ *conflang.Value) { o.Tags = tags(o.Tags) })},
 	{name: "server_metadata", takes: tMap, reload: true, doc: "Names and values that describe this server in monitoring.", set: setOpt(setMetadata), inner: &schema{title: "server_metadata", free: &key{name: "<name>", takes: tStr, doc: "Any name and value."}}},
-	{name: "default_js_domain", takes: tMap, doc: "Domain of the streams that an account's clients use on a server without streams of its own.", set: setOpt(setDefaultDomains), inner: &schema{title: "default_js_domain", free: &key{name: "<account>", takes: tStr, doc: "Domain of the account."}}},
+	{name: "default_js_domain", takes: tMap, doc: "Domain of the streams that an account's clients use if the account does not enable jetstream: see [leaf nodes](leafnodes.md#streams).", set: setOpt(setDefaultDomains), inner: &schema{title: "default_js_domain", free: &key{name: "<account>", takes: tStr, doc: "Domain of the account."}}},
 	{name: "feature_flags", takes: tMap, doc: "Switches for behaviour that is being introduced.", set: setOpt(setFeatureFlags), inner: &schema{title: "feature_flags", free: &key{name: "<flag>", takes: tBool, doc: "One flag; unknown flags are stored and reported."}}},
 	{name: "proxy_protocol", takes: tBool, def: "false", doc: "Clients connect through a proxy that sends a PROXY protocol header (v1 or v2).", bind: opt(func(o *Options) any { return &o.ProxyProtocol })},
 	{name: "no_header_support", takes: tBool, def: "false", doc: "Refuse message headers.", bind: opt(func(o *Options) any { return &o.NoHeaderSupport })},
@@ -181,6 +181,8 @@ func (r *reader) checkDefaultDomains() {
 	for _, name := range slices.Sorted(maps.Keys(r.o.DefaultDomains)) {
 		if name != GlobalAccount && r.accountNamed(name) == nil {
 			r.warn(r.o.places["default_js_domain"], "default_js_domain has no effect for the account %q, which is not defined; expected a key in accounts", name)
+		} else if a := r.accountNamed(name); a != nil && a.JetStream != nil && r.o.JetStream && r.o.DefaultDomains[name] != "" {
+			r.note(r.o.places["default_js_domain"], "default_js_domain has no effect for the account %q, which enables jetstream", name)
 		}
 	}
 }

@@ -37,7 +37,7 @@ var websocketKeys = schema{title: "websocket", keys: []*key{
 		})},
 	{name: "ping_interval", takes: tDuration, def: "ping_interval of the server", doc: "Time between two PINGs to an idle WebSocket client.", bind: in(func(w *WebSocket) any { return &w.PingInterval })},
 	listenerAuthorization("WebSocket clients", func(ctx any) *ListenerAuth { return &ctx.(*WebSocket).Auth }),
-	{name: "no_auth_user", takes: tStr, doc: "User of WebSocket clients that present no credentials.", bind: in(func(w *WebSocket) any { return &w.Auth.NoAuthUser })},
+	{name: "no_auth_user", takes: tStr, doc: "User of WebSocket clients and leaf nodes that present no credentials.", bind: in(func(w *WebSocket) any { return &w.Auth.NoAuthUser })},
 }}
 
 // listenerAuthorization is the block of a listener for clients that does not have to share the

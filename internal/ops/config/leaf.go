@@ -32,6 +32,8 @@ type LeafNodes struct {
 	// DialTimeout is that of remotes without their own; default 1 s.
 	DialTimeout time.Duration
 
+	PingInterval  time.Duration // default: that of clients, at most LeafPingIntervalMax
+	MaxPingsOut   int           // default: that of clients
 	WriteDeadline time.Duration
 	WriteTimeout  string // default (retry), close, retry
 }
@@ -156,6 +158,8 @@ func (v *validation) leafNodes() {
 		return
 	}
 	v.port("leafnodes.port", l.Port)
+	v.atLeastZero("leafnodes.ping_interval", l.PingInterval < 0, l.PingInterval)
+	v.atLeastZero("leafnodes.ping_max", l.MaxPingsOut < 0, l.MaxPingsOut)
 	v.advertise("leafnodes.advertise", l.Advertise)
 	v.writeTimeout("leafnodes.write_timeout", l.WriteTimeout)
 	v.compression("leafnodes.compression", &l.Compression)

@@ -200,7 +200,7 @@ type Options struct {
 
 	Tags     []string
 	Metadata map[string]string
-	// DefaultDomains have the clients of an account use the streams of a domain on other servers, where this one has none.
+	// DefaultDomains have the clients of an account use the streams of a domain on other servers.
 	DefaultDomains map[string]string
 	FeatureFlags   map[string]bool
 

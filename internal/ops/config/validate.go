@@ -165,6 +165,8 @@ func (v *validation) limits() {
 	v.atLeastZero("write_deadline", o.WriteDeadline < 0, o.WriteDeadline)
 	v.atLeastZero("cluster.ping_interval", o.Cluster.PingInterval < 0, o.Cluster.PingInterval)
 	v.atLeastZero("cluster.ping_max", o.Cluster.MaxPingsOut < 0, o.Cluster.MaxPingsOut)
+	v.atLeastZero("gateway.ping_interval", o.Gateway.PingInterval < 0, o.Gateway.PingInterval)
+	v.atLeastZero("gateway.ping_max", o.Gateway.MaxPingsOut < 0, o.Gateway.MaxPingsOut)
 	v.atLeastZero("gateway.write_deadline", o.Gateway.WriteDeadline < 0, o.Gateway.WriteDeadline)
 	v.atLeastZero("cluster.write_deadline", o.Cluster.WriteDeadline < 0, o.Cluster.WriteDeadline)
 	if int64(o.MaxPayload) > o.MaxPending {

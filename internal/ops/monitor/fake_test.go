@@ -125,6 +125,8 @@ func (f *fake) RoutePermissions() (imports, exports *sysapi.SubjectPermission) {
 
 func (f *fake) Gateways() []Gateway { return slices.Clone(f.gateways) }
 
+func (f *fake) LostHubs() []string { return nil }
+
 func (f *fake) Leaves(string, bool) []sysapi.Leaf { return []sysapi.Leaf{} }
 
 func (f *fake) GatewayAccounts(id uint64, account string, subs, detail bool) []sysapi.GatewayAccount {

@@ -11,6 +11,7 @@ import (
 func (h *Handler) healthz(w http.ResponseWriter, r *http.Request) {
 	p := params{values: r.URL.Query()}
 	asksForStreams(&p)
+	p.flag(hubsConnected)
 	details := p.flag("details")
 	if p.err != nil {
 		refuse(w, p.err)
@@ -36,6 +37,9 @@ const (
 	serverOnly  = "js-server-only"
 	metaOnly    = "js-meta-only"
 )
+
+// hubsConnected is the flag that also requires a connection for each remote of leafnodes.
+const hubsConnected = "leaf-remotes-connected"
 
 // asksForStreams reports whether the result depends on JetStream being enabled. It reads all flags, so that invalid
 // values are refused.
@@ -63,6 +67,15 @@ func (h *Handler) health(p *params) sysapi.Healthz {
 	if err := h.source.Health(); err != nil {
 		return sysapi.Healthz{Status: sysapi.HealthError, StatusCode: http.StatusInternalServerError,
 			Errors: []sysapi.HealthFault{{Type: sysapi.HealthConnection, Error: err.Error()}}}
+	}
+	if p.flag(hubsConnected) {
+		var faults []sysapi.HealthFault
+		for _, text := range h.source.LostHubs() {
+			faults = append(faults, sysapi.HealthFault{Type: sysapi.HealthConnection, Error: text})
+		}
+		if faults != nil {
+			return sysapi.Healthz{Status: sysapi.HealthUnavailable, StatusCode: http.StatusServiceUnavailable, Errors: faults}
+		}
 	}
 	if p.flag(serverOnly) {
 		return sysapi.Healthz{Status: sysapi.HealthOK, StatusCode: http.StatusOK}
@@ -93,7 +106,9 @@ func (h *Handler) health(p *params) sysapi.Healthz {
 func (h *Handler) judge(p *params, details bool) sysapi.Healthz {
 	health := h.health(p)
 	if n := len(health.Errors); n > 0 && details {
-		health.Status = sysapi.HealthError
+		if health.Errors[0].Type != sysapi.HealthConnection || health.Status != sysapi.HealthUnavailable { // lost hubs keep their status
+			health.Status = sysapi.HealthError
+		}
 		h.log.Warn(fmt.Sprintf("Healthcheck failed: %d errors", n))
 	} else if n > 0 {
 		health.Error, health.Errors = health.Errors[0].Error, nil

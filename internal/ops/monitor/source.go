@@ -71,6 +71,8 @@ type Source interface {
 	// Leaves are the connections to leaf nodes and hubs, sorted by id; only those of one account, unless that is "".
 	// With subs, they include the interest of the other sides.
 	Leaves(account string, subs bool) []sysapi.Leaf
+	// LostHubs describes each enabled remote of leafnodes that is not connected, sorted.
+	LostHubs() []string
 	// GatewayAccounts is the interest on one of these connections, in one account, or in all with "". With subs or
 	// detail, it includes the subscriptions. It is empty if the connection is no longer open.
 	GatewayAccounts(id uint64, account string, subs, detail bool) []sysapi.GatewayAccount

@@ -2,6 +2,7 @@ package status
 
 import (
 	"cmp"
+	"fmt"
 	"iter"
 	"net"
 	"slices"
@@ -302,6 +303,26 @@ func (s *Source) ReportLeafNodes(o *config.Options, all *sysapi.Varz) {
 	for _, h := range s.srv.Leaves.Hubs() {
 		v.Remotes = append(v.Remotes, remoteVarz(&h, false))
 	}
+}
+
+// LostHubs implements monitor.Source. The text is that of nats-server, but without any credentials: a URL may have a token
+// in place of a user name.
+func (s *Source) LostHubs() (list []string) {
+	if s.srv.Leaves == nil {
+		return nil
+	}
+	for _, h := range s.srv.Leaves.Hubs() {
+		if h.Up {
+			continue
+		}
+		var urls []string
+		for _, u := range h.URLs {
+			urls = append(urls, u.Scheme+"://"+u.Host)
+		}
+		list = append(list, fmt.Sprintf("leafnode remote for account %q (urls=%q) is not connected", h.Account, urls))
+	}
+	slices.Sort(list)
+	return list
 }
 
 func remoteVarz(h *leafnode.Hub, disabled bool) sysapi.RemoteLeafVarz {

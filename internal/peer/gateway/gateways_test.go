@@ -2,6 +2,7 @@ package gateway_test
 
 import (
 	"testing"
+	"time"
 
 	"dunlin/internal/proto/sysapi"
 	"dunlin/internal/testkit"
@@ -51,4 +52,23 @@ func TestGatewayz(t *testing.T) {
 	if u[1][0].Page(t, "/varz", &v); v.Gateway.Name != "B" || len(v.Gateway.Gateways) != 1 || len(v.Gateway.Gateways[0].URLs) != 1 {
 		t.Errorf("/varz has %+v", v.Gateway)
 	}
+}
+
+// TestGatewayPings: the gateway block decides when a silent cluster is closed. The server's own settings would take
+// hours.
+func TestGatewayPings(t *testing.T) {
+	t.Parallel()
+	r := topo.NewRelay(t)
+	u := topo.StartSupercluster(t, 2, 1, func(c, _ int, o *server.Options) {
+		if c == 0 {
+			o.MaxPingsOut, o.Gateway.PingInterval, o.Gateway.MaxPingsOut = 1000, 100*time.Millisecond, 5
+		} else {
+			o.Gateway.Advertise = r.Addr().String()
+		}
+	})
+	r.Aim(u[1][0].GatewayAddr())
+	u.WaitForGateways(t)
+	r.Hold()
+	defer r.Release()
+	u[0][0].Log.Wait(t, "Stale Client Connection")
 }

@@ -19,9 +19,14 @@ type Config struct {
 	link.Config
 	Web       link.Config          // the same for leaf nodes over WebSocket
 	Auth      *authn.Authenticator // who may connect as a leaf node
+	WebAuth   *authn.Authenticator // the same over WebSocket
 	Advertise string               // host:port announced to leaf nodes; "" = the address to which they have connected
 	// Streams: this server has streams, or is in a cluster that may have some.
 	Streams bool
+	// DefaultDomains is default_js_domain, by account.
+	DefaultDomains map[string]string
+	// PatientPings: an unanswered PING is only repeated after PingInterval, because the operator has chosen that.
+	PatientPings bool
 	// TLSFirst: leaf nodes begin the TLS handshake before INFO. If one sends nothing for TLSFallback, unless that is 0,
 	// it gets INFO first.
 	TLSFirst    bool

@@ -169,7 +169,9 @@ const pingAgain = 2 * time.Second
 // Pings implements conn.Owner.
 func (c *Conn) Pings() conn.Pings {
 	p := c.Conn.Pings()
-	p.Again = max(pingAgain, 4*c.RTT())
+	if !c.nodes.cfg.Load().PatientPings {
+		p.Again = max(pingAgain, 4*c.RTT())
+	}
 	return p
 }
 
@@ -204,7 +206,7 @@ const firstPing = time.Second
 
 // accepted starts normal operation after the handshake.
 func (c *Conn) accepted(p *peer, r *rights) {
-	r.streams = p.streams && c.cfg.Streams
+	r.separate(c.cfg, c.account.Name, c.Kind, p.streams)
 	c.site = cmp.Or(c.nodes.server.Cluster(), c.cfg.Info.ServerName)
 	c.peer.Store(p)
 	c.rights.Store(r)

@@ -15,10 +15,14 @@ import (
 type filter struct {
 	all    *perm.Set // the allow and deny lists, as permissions to subscribe
 	denied *perm.Set // only the deny lists; nil if they are empty
+	home   string    // the domain in which the deny lists also apply behind its prefix, or anyDomain
 }
 
+// anyDomain is the home of an account without streams on this server: it may use those of any domain as its own.
+const anyDomain = "*"
+
 // newFilter returns the filter for the subjects that all lists allow, or nil if there is no restriction.
-func newFilter(lists ...*perm.Subjects) (*filter, error) {
+func newFilter(home string, lists ...*perm.Subjects) (*filter, error) {
 	var all perm.Subjects
 	for _, l := range lists {
 		if l == nil {
@@ -32,7 +36,7 @@ func newFilter(lists ...*perm.Subjects) (*filter, error) {
 	if all.Allow == nil && len(all.Deny) == 0 {
 		return nil, nil
 	}
-	var f filter
+	f := filter{home: home}
 	var err error
 	if f.all, err = perm.Compile(&perm.Permissions{Subscribe: &all}); err == nil && len(all.Deny) > 0 {
 		f.denied, err = perm.Compile(&perm.Permissions{Subscribe: &perm.Subjects{Deny: all.Deny}})
@@ -71,7 +75,11 @@ func (f *filter) allows(subj, queue []byte) bool {
 	if topic, ok := topicIn(subj); ok {
 		return f.all.CanSubscribe(topic, nil)
 	}
-	// An allow list names the domains that may be used. What a deny list names is denied in every domain.
+	// An allow list names the domains that may be used. A deny list without a domain is about this side's own
+	// streams, however they are addressed.
+	if domain, _, _ := bytes.Cut(bytes.TrimPrefix(subj, []byte("$JS.")), []byte(".")); f.home != anyDomain && string(domain) != f.home {
+		return true
+	}
 	var room [256]byte
 	plain, ok := withoutDomain(room[:0], subj)
 	return !ok || f.denied.CanSubscribe(plain, queue)

@@ -12,7 +12,7 @@ const way6 = "_GR_.abcdef.ghijkl."
 
 func mustFilter(t *testing.T, s perm.Subjects) *filter {
 	t.Helper()
-	f, err := newFilter(&s)
+	f, err := newFilter(anyDomain, &s)
 	if err != nil {
 		t.Fatal(err)
 	}

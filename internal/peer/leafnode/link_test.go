@@ -1,6 +1,8 @@
 package leafnode_test
 
 import (
+	"io"
+	"net"
 	"net/url"
 	"strings"
 	"testing"
@@ -37,6 +39,19 @@ func TestLeafSilence(t *testing.T) {
 	})
 	path.Release()
 	testkit.Join(t, l.Address(), "").Reached(up, "svc")
+}
+
+// TestLeafPings: the leafnodes block decides how often a silent leaf node is asked before it is closed.
+func TestLeafPings(t *testing.T) {
+	t.Parallel()
+	h := topo.StartHub(t, "H", func(o *server.Options) { o.LeafNodes.PingInterval, o.LeafNodes.MaxPingsOut = 20*time.Millisecond, 20 })
+	nc := testkit.Must[net.Conn](t)(net.Dial("tcp", h.LeafNodeAddr().String())) // a client of testkit would answer
+	defer func() { _ = nc.Close() }()
+	_ = nc.SetDeadline(time.Now().Add(testkit.Patience)) // if that fails, so does the write
+	testkit.Must[int](t)(io.WriteString(nc, "CONNECT {}\r\n"))
+	if got := string(testkit.Must[[]byte](t)(io.ReadAll(nc))); strings.Count(got, "\nPING") != 20 || !strings.Contains(got, "Stale Connection") {
+		t.Errorf("got %q", got)
+	}
 }
 
 // TestLeafReplaced: if a leaf node has two connections, the newer one replaces the older one at once.

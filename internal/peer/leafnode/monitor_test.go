@@ -1,11 +1,14 @@
 package leafnode_test
 
 import (
+	"encoding/json"
+	"net/http"
 	"net/url"
 	"strings"
 	"testing"
 
 	"dunlin/internal/engine/authn"
+	"dunlin/internal/ops/config"
 	"dunlin/internal/proto/sysapi"
 	"dunlin/internal/testkit"
 	"dunlin/internal/testkit/topo"
@@ -67,5 +70,37 @@ func TestLeafEvents(t *testing.T) {
 	h.Shutdown()
 	if line, text := down.Line(), down.Line(); !strings.HasPrefix(line, "MSG $SYS.ACCOUNT.A.DISCONNECT 1") || !strings.Contains(text, `"kind":"Leafnode"`) {
 		t.Errorf("the leaf node's clients get %s %s", line, text)
+	}
+}
+
+// TestHealthOfRemotes: /healthz fails without a hub only if it is asked to, and never shows credentials.
+func TestHealthOfRemotes(t *testing.T) {
+	h := topo.StartHub(t, "H", nil)
+	at := h.LeafNodeAddr().String()
+	l := topo.StartLeaf(t, "L", func(o *server.Options) {
+		o.HTTPHost, o.HTTPPort, o.LeafNodes.Remotes[0].URLs[0].User = "127.0.0.1", -1, url.User("token")
+		o.LeafNodes.Remotes = append(o.LeafNodes.Remotes, &config.RemoteLeaf{URLs: []*url.URL{{Scheme: "nats", Host: "127.0.0.1:1"}}, Disabled: true})
+	}, h)
+	const path = "/healthz?js-server-only=1&leaf-remotes-connected=1"
+	health := func(path string) (code int, page sysapi.Healthz) {
+		resp := testkit.Must[*http.Response](t)(http.Get("http://" + l.MonitorAddr().String() + path))
+		defer func() { _ = resp.Body.Close() }()
+		if err := json.NewDecoder(resp.Body).Decode(&page); err != nil {
+			t.Fatal(err)
+		}
+		return resp.StatusCode, page
+	}
+	testkit.Eventually(t, "it is healthy", func() bool { code, _ := health(path); return code == http.StatusOK })
+	h.Shutdown()
+	testkit.Eventually(t, "it is unavailable", func() bool { code, _ := health(path); return code == http.StatusServiceUnavailable })
+	want := `leafnode remote for account "$G" (urls=["nats-leaf://` + at + `"]) is not connected`
+	if _, page := health(path); page.Error != want {
+		t.Errorf("got %+v, want %s", page, want)
+	}
+	if _, page := health(path + "&details=1"); page.Status != sysapi.HealthUnavailable || len(page.Errors) != 1 || page.Errors[0].Error != want {
+		t.Errorf("with details: %+v", page)
+	}
+	if code, page := health("/healthz"); code != http.StatusOK {
+		t.Errorf("without the flag: %+v", page)
 	}
 }

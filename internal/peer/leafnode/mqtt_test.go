@@ -2,10 +2,15 @@ package leafnode_test
 
 import (
 	"fmt"
+	"net/url"
 	"strings"
 	"testing"
+	"time"
 
+	"dunlin/internal/ops/config"
 	"dunlin/internal/testkit"
+	"dunlin/internal/testkit/topo"
+	"dunlin/server"
 )
 
 // mqttSites starts a hub and its leaf node, both with MQTT and with the given settings, and waits until each knows the
@@ -238,4 +243,47 @@ func TestMQTTPermissionsWithoutStreamsAtTheEdge(t *testing.T) {
 		t.Errorf("the hub got %s", got)
 	}
 	edge.Log.Wait(t, "Cannot store an MQTT message")
+}
+
+// TestSlowLeafAndMQTT: a device at an edge without streams gets every QoS 1 message, also if the hub's queue for the leaf
+// node was full on the way.
+func TestSlowLeafAndMQTT(t *testing.T) {
+	t.Parallel()
+	const count, size = 600, 32 << 10 // more than all buffers on the way
+	r := topo.NewRelay(t)
+	withMQTT := func(o *server.Options) { o.MQTT = server.MQTT{Host: "127.0.0.1", Port: -1} }
+	// The hub dials, because a relay can only stall the traffic to its target.
+	edge := topo.StartHub(t, "edge", withMQTT)
+	r.Aim(edge.LeafNodeAddr())
+	hub := topo.StartLeaf(t, "hub", func(o *server.Options) {
+		withMQTT(o)
+		o.JetStream, o.StoreDir, o.MaxPending, o.MaxPayload = true, t.TempDir(), 256<<10, 2*size
+		o.LeafNodes.Reconnect = 10 * time.Millisecond
+		o.LeafNodes.Remotes[0] = &config.RemoteLeaf{
+			URLs: []*url.URL{{Scheme: "nats-leaf", Host: r.Addr().String()}}, Hub: true, IgnoreDiscoveredServers: true, Compression: config.Compression{Mode: config.CompressionOff},
+		}
+	}, edge)
+	syncSites(t, [2]*testkit.Server{hub, edge})
+	sensor, device := testkit.JoinMQTT(t, hub.MQTTAddr(), "sensor"), persistentMQTT(t, edge, "device", "q", 1)
+	syncSites(t, [2]*testkit.Server{hub, edge})
+	payload := func(n int) string { return fmt.Sprintf("%0*d", size, n) }
+	receive := func(n int) {
+		got := device.Read()
+		if !strings.HasSuffix(string(got), payload(n)) {
+			t.Fatalf("got a message that ends in %q, want number %d", got[max(0, len(got)-8):], n)
+		}
+		device.Send(0x40, got[len(got)-size-2:len(got)-size])
+	}
+	publishMQTT(sensor, "q", payload(0), 1)
+	receive(0)
+	resume := r.StallTarget()
+	for n := 1; n < count; n++ {
+		publishMQTT(sensor, "q", payload(n), 1)
+	}
+	resume()
+	syncSites(t, [2]*testkit.Server{hub, edge})
+	publishMQTT(sensor, "q", payload(count), 1) // it must not move the session past the missing ones
+	for n := 1; n <= count; n++ {
+		receive(n)
+	}
 }

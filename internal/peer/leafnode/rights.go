@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"dunlin/internal/core/forward"
 	"dunlin/internal/core/perm"
 	"dunlin/internal/proto/routewire"
 )
@@ -18,20 +19,46 @@ type rights struct {
 	replies *perm.Responses // for replies that may come in although in does not allow them
 	answers *perm.Responses // the same for replies that go out
 	streams bool            // both sides have some
+	apart   bool            // JetStream calls without a domain stay on their side
+}
+
+// separate decides what stays on its side of a connection of this kind, in an account. other means that the other side
+// has streams.
+//
+// A leaf node without streams uses those of its hub. The opposite is not the default, because a hub has many leaf nodes,
+// and each would execute the calls of all others. As in nats-server, an empty default domain lets everything pass.
+func (r *rights) separate(cfg *Config, account string, kind forward.Kind, other bool) {
+	if domain, ok := cfg.DefaultDomains[account]; ok && domain == "" {
+		return
+	}
+	r.streams = cfg.Streams && other
+	if kind == forward.Leaf {
+		r.apart = other
+	} else {
+		r.apart = r.streams || cfg.Info.JetStream
+	}
+}
+
+// home returns the domain that subjects without a domain stand for on this side.
+func (c *Conn) home() string {
+	if !c.cfg.Info.JetStream || c.cfg.DefaultDomains[c.account.Name] != "" {
+		return anyDomain
+	}
+	return c.cfg.Info.Domain
 }
 
 // private reports whether the messages of subj, or all that a subscription to it matches, must stay on their side. If
-// both sides have streams, this includes requests to them, because both would answer. Each side has its own domain, and
-// is reached at $JS.<domain>.API. The same goes for what each side stores for its MQTT clients.
+// the leaf node has streams, this includes JetStream calls: each side is reached at $JS.<domain>.API. If both sides have
+// streams, it also includes what they store for their MQTT clients.
 func (r *rights) private(subj []byte) bool {
 	if isOrdinary(subj) {
 		return false
 	}
 	subj = withoutWays(subj)
-	if r.streams {
-		if isMQTTState(subj) {
-			return true
-		}
+	if r.streams && isMQTTState(subj) {
+		return true
+	}
+	if r.apart {
 		for _, prefix := range [...]string{"$JS.API.", "$KV.", "$OBJ."} {
 			if bytes.HasPrefix(subj, []byte(prefix)) {
 				return true
@@ -43,7 +70,7 @@ func (r *rights) private(subj []byte) bool {
 
 // ofUser returns the rights of a leaf node that has logged in with p: it may send what the user may publish, and
 // receives what the user may subscribe to. denied is what it does not want to receive.
-func ofUser(p *perm.Permissions, denied []string) (r rights, err error) {
+func ofUser(home string, p *perm.Permissions, denied []string) (r rights, err error) {
 	if p == nil {
 		p = &perm.Permissions{}
 	}
@@ -58,26 +85,26 @@ func ofUser(p *perm.Permissions, denied []string) (r rights, err error) {
 			publish = &none
 		}
 	}
-	if r.in, err = newFilter(publish); err != nil {
+	if r.in, err = newFilter(home, publish); err != nil {
 		return r, err
 	}
 	r.here = r.in
-	r.out, err = newFilter(p.Subscribe, &perm.Subjects{Deny: denied})
+	r.out, err = newFilter(home, p.Subscribe, &perm.Subjects{Deny: denied})
 	return r, err
 }
 
 // ofHub returns the rights on a connection to a hub that has sent info.
-func ofHub(info *routewire.LeafInfo, remote *Remote) (r rights, err error) {
-	if r.in, err = newFilter(subjectsOf(info.Import), &perm.Subjects{Deny: remote.DenyImports}); err != nil {
+func ofHub(home string, info *routewire.LeafInfo, remote *Remote) (r rights, err error) {
+	if r.in, err = newFilter(home, subjectsOf(info.Import), &perm.Subjects{Deny: remote.DenyImports}); err != nil {
 		return r, err
 	}
-	if r.here, err = newFilter(&perm.Subjects{Deny: remote.DenyImports}); err != nil {
+	if r.here, err = newFilter(home, &perm.Subjects{Deny: remote.DenyImports}); err != nil {
 		return r, err
 	}
 	if info.Answers != 0 {
 		r.answers = &perm.Responses{MaxMsgs: info.Answers, Expires: info.AnswersFor}
 	}
-	r.out, err = newFilter(subjectsOf(info.Export), &perm.Subjects{Deny: remote.DenyExports})
+	r.out, err = newFilter(home, subjectsOf(info.Export), &perm.Subjects{Deny: remote.DenyExports})
 	return r, err
 }
 

@@ -1,6 +1,8 @@
 package leafnode_test
 
 import (
+	"errors"
+	"fmt"
 	"net/url"
 	"strings"
 	"testing"
@@ -87,6 +89,85 @@ func TestLeafDefaultDomain(t *testing.T) {
 	if e, err := kv.Get("k"); err != nil || string(e.Value()) != "v" {
 		t.Errorf("got %v (%v)", e, err)
 	}
+}
+
+// streamsIn waits until a domain answers, and returns the number of its streams.
+func streamsIn(t *testing.T, nc *nats.Conn, domain string) (n int) {
+	t.Helper()
+	js := testkit.Must[nats.JetStreamContext](t)(nc.JetStream(nats.Domain(domain)))
+	testkit.Eventually(t, domain+" answers", func() bool {
+		info, err := js.AccountInfo()
+		if err == nil {
+			n = info.Streams
+		}
+		return err == nil
+	})
+	return n
+}
+
+// createStream creates the stream S without naming a domain.
+func createStream(t *testing.T, nc *nats.Conn) error {
+	t.Helper()
+	_, err := testkit.Must[nats.JetStreamContext](t)(nc.JetStream()).AddStream(&nats.StreamConfig{Name: "S", Storage: nats.MemoryStorage})
+	return err
+}
+
+// TestHubWithoutStreams: calls without a domain reach no leaf node, neither from the hub nor from another leaf node.
+func TestHubWithoutStreams(t *testing.T) {
+	h := topo.StartHub(t, "H", nil)
+	center, one := testkit.Connect(t, h), testkit.Connect(t, topo.StartLeaf(t, "L1", domain(t, "one"), h))
+	topo.StartLeaf(t, "L2", domain(t, "two"), h)
+	streamsIn(t, one, "two")
+	streamsIn(t, center, "one")
+	if err := createStream(t, center); !errors.Is(err, nats.ErrNoResponders) {
+		t.Errorf("a client of the hub: %v", err)
+	}
+	if err := createStream(t, one); err != nil || streamsIn(t, one, "one") != 1 || streamsIn(t, one, "two") != 0 {
+		t.Errorf("the stream is not only on its client's leaf node (%v)", err)
+	}
+}
+
+// TestDefaultDomainBesideStreams: default_js_domain also applies on a server with JetStream.
+func TestDefaultDomainBesideStreams(t *testing.T) {
+	const accounts = "accounts { A { %s users: [{user: a, password: a}] } }, no_auth_user: a\n"
+	without, with := fmt.Sprintf(accounts, ""), fmt.Sprintf(accounts, "jetstream: on,")
+	for name, c := range map[string]struct{ hub, leaf, account string }{
+		"an account without streams": {without + "default_js_domain { A: edge }", with, "A"},
+		"in a cluster":               {without + `default_js_domain { A: edge }, cluster { name: C, listen: "127.0.0.1:-1" }`, with, "A"},
+		"the global account":         {`default_js_domain { "$G": edge }`, "", "$G"},
+		"the empty domain":           {without + `default_js_domain { A: "" }`, with + `default_js_domain { A: "" }`, "A"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			h := testkit.StartFromConfig(t, "H", jetStreamDomain(t, "hub")+"\n"+c.hub+"\nleafnodes { listen: \"127.0.0.1:-1\" }")
+			testkit.StartFromConfig(t, "L", jetStreamDomain(t, "edge")+"\n"+c.leaf+
+				fmt.Sprintf("\nleafnodes { remotes: [{url: \"nats://%s\", account: %q}] }", h.LeafNodeAddr(), c.account))
+			nc := testkit.Connect(t, h)
+			streamsIn(t, nc, "edge")
+			if err := createStream(t, nc); err != nil || streamsIn(t, nc, "edge") != 1 {
+				t.Errorf("the stream is not in the default domain (%v)", err)
+			}
+			if c.account == "$G" && streamsIn(t, nc, "hub") != 0 {
+				t.Error("the stream is in the hub's own domain")
+			}
+		})
+	}
+}
+
+// TestDenyListsAndDomains: a deny entry without a domain is about the buckets of the side that has it.
+func TestDenyListsAndDomains(t *testing.T) {
+	h := topo.StartHub(t, "H", domain(t, "hub"))
+	l := topo.StartLeaf(t, "L", func(o *server.Options) {
+		domain(t, "edge")(o)
+		o.LeafNodes.Remotes[0].DenyExports, o.LeafNodes.Remotes[0].DenyImports = []string{"$KV.x.>", "$JS.API.>"}, []string{"$KV.x.>"}
+	}, h)
+	up, down := testkit.Join(t, h.Address(), ""), testkit.Join(t, l.Address(), "")
+	up.Send("SUB $KV.> 1\r\n")
+	down.Send("SUB $KV.> 1\r\n")
+	streamsIn(t, testkit.Connect(t, l), "hub")
+	down.Reached(up, "$JS.hub.API.$KV.x.key")
+	up.Reached(down, "$JS.edge.API.$KV.open.key")
+	up.Send("PUB $JS.edge.API.$KV.x.key 1\r\n-\r\nPUB $JS.edge.API.$KV.open.key 1\r\n+\r\n")
+	down.Want("MSG $KV.open.key 1 1", "+")
 }
 
 // TestLeafMigrates: if a leaf node cannot reach the hub, it hands over the leadership of its streams.

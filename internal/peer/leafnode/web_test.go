@@ -185,3 +185,24 @@ func TestLeafWebRefused(t *testing.T) {
 	}
 	none.Log.Wait(t, "Not configured to accept leaf node connections")
 }
+
+// TestWebLeafWithoutCredentials: it becomes websocket.no_auth_user, also after a reload, but only on that port.
+func TestWebLeafWithoutCredentials(t *testing.T) {
+	var again *server.Options
+	h := webHub(t, "H", func(o *server.Options) {
+		shares(o)
+		o.WebSocket.Auth.NoAuthUser = "APP"
+		again = testkit.Local(o)
+	})
+	l := topo.StartLeaf(t, "L", func(o *server.Options) { o.LeafNodes.Remotes[0] = webRemote(t, h) }, h)
+	if err := h.ReloadOptions(again); err != nil {
+		t.Fatal(err)
+	}
+	converse(t, testkit.JoinAs(t, h, "APP"), testkit.Join(t, l.Address(), ""), "svc")
+	plain := testkit.Dial(t, h.LeafNodeAddr().String())
+	plain.Send("CONNECT {}\r\n")
+	plain.Want("-ERR 'Authorization Violation'")
+	if n := h.Log.Count("Leafnode connection closed", "Remote: L"); n > 0 {
+		t.Error("the reload has closed the connection")
+	}
+}
