@@ -127,8 +127,11 @@ func (e *edge) recast(key edgeKey) (changed []edgeShadow) {
 	}
 	var now []edgeShadow
 	s := e.remote.Find(key.subject, key.queue)
+	if s == nil || isBetweenServers(s.Subject()) {
+		streams = nil
+	}
 	for _, im := range streams {
-		if s == nil || isBetweenServers(s.Subject()) || !subject.Overlap(s.Subject(), im.here) {
+		if !subject.Overlap(s.Subject(), im.here) {
 			continue
 		}
 		both, _ := subject.Intersect(s.Subject(), im.here)
@@ -160,7 +163,7 @@ func (e *edge) recast(key edgeKey) (changed []edgeShadow) {
 
 // isBetweenServers reports whether servers subscribe to subj for their own purposes, which concern only one account.
 func isBetweenServers(subj string) bool {
-	return strings.HasPrefix(subj, LoopPrefix) || strings.HasPrefix(subj, "_GR_.") || strings.HasPrefix(subj, "$GR.")
+	return strings.HasPrefix(subj, LoopPrefix) || strings.HasPrefix(subj, "_GR_.") || strings.HasPrefix(subj, "$GR.") || perm.IsCall([]byte(subj))
 }
 
 // announce changes the weight of d in the interest of the exporting account.
@@ -213,13 +216,19 @@ func (r *relay) DeliverQueues(m *wire.Msg, s *sublist.Sub, queues []string, b *s
 	return taken
 }
 
-// rename returns run under the subjects of the importing account. It leaves out messages that would become control
-// messages, because they were not checked as such under their old names.
+// rename returns run under the subjects of the importing account. The other side cannot tell imported messages from
+// others, so API calls are left out, and so is whatever only becomes a control message by its new name.
 func (r *relay) rename(run []wire.Msg, b *sublist.Batch) []wire.Msg {
-	if r.im == nil {
-		return run
+	if r.im != nil {
+		return slices.DeleteFunc(r.im.renameRun(run, b), func(m wire.Msg) bool { return perm.IsControl(m.Subject) })
 	}
-	return slices.DeleteFunc(r.im.renameRun(run, b), func(m wire.Msg) bool { return perm.IsControl(m.Subject) })
+	for i := range run {
+		if perm.IsCall(run[i].Subject) {
+			b.Renamed.Run = append(b.Renamed.Run[:0], run...)
+			return slices.DeleteFunc(b.Renamed.Run, func(m wire.Msg) bool { return perm.IsCall(m.Subject) })
+		}
+	}
+	return run
 }
 
 // EdgeImporter returns the importing account if s is the shadow of a leaf node's or hub's interest, and the name that subj

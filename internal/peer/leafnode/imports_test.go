@@ -173,13 +173,13 @@ func TestImportsInACircle(t *testing.T) {
 // there.
 func TestImportsGrantNothing(t *testing.T) {
 	h := topo.StartHub(t, "H", func(o *server.Options) {
-		shares(o, news(""), &config.Import{Account: "NEWS", Subject: "call.>", To: "$JS.edge.API.>"})
+		shares(o, news(""), &config.Import{Account: "NEWS", Subject: "$JS.>"}, &config.Import{Account: "NEWS", Subject: "call.>", To: "$JS.edge.API.>"})
 	})
 	leaf := testkit.Dial(t, h.LeafNodeAddr().String())
 	leaf.Send(`CONNECT {"server_id":"L","user":"APP","pass":"APP","headers":true,"protocol":3}` + "\r\nLS+ >\r\n")
 	leaf.Sync()
 	from := testkit.JoinAs(t, h, "NEWS")
-	from.Send("PUB call.STREAM.DELETE.S 0\r\n\r\n")
+	from.Send("PUB call.STREAM.DELETE.S 0\r\n\r\nPUB $JS.edge.API.STREAM.DELETE.S 0\r\n\r\n")
 	for _, fields := range []string{"Nats-Trace-Only: true\r\n", ""} {
 		header := fmt.Sprintf("NATS/1.0\r\nNats-Trace-Dest: orders\r\n%s\r\n", fields)
 		from.Send("HPUB news.a %d %[1]d\r\n%s\r\n", len(header), header)
