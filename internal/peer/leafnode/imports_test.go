@@ -190,3 +190,30 @@ func TestImportsGrantNothing(t *testing.T) {
 		t.Errorf("the leaf node got %q", got)
 	}
 }
+
+// TestServiceImportsInACircle: a request that the hub has passed to its leaf node does not return to the hub.
+func TestServiceImportsInACircle(t *testing.T) {
+	serves := func(o *server.Options, exporter, importer int) {
+		shares(o)
+		o.Accounts[exporter].Exports = []*config.Export{{Subject: "svc", Service: true}}
+		o.Accounts[importer].Imports = []*config.Import{{Account: o.Accounts[exporter].Name, Subject: "svc", Service: true}}
+	}
+	h := topo.StartHub(t, "H", func(o *server.Options) { serves(o, 0, 1) })
+	l := topo.StartLeaf(t, "L", func(o *server.Options) { serves(o, 1, 0); joinAccounts(o, h, "NEWS", "APP") }, h, h)
+	from, last := testkit.JoinAs(t, h, "NEWS"), testkit.JoinAs(t, l, "APP")
+	atHub, atEdge := testkit.JoinAs(t, h, "APP"), testkit.JoinAs(t, l, "NEWS")
+	atHub.Send("SUB svc 1\r\nSUB up 2\r\n")
+	last.Reached(atHub, "up")
+	last.Send("SUB svc 1\r\n")
+	atEdge.Send("SUB down 1\r\n")
+	from.Reached(atEdge, "down")
+	last.Sync()
+	from.Send("PUB svc 1\r\nx\r\n")
+	if line := last.Line(); !strings.Contains(line, "MSG svc 1 ") {
+		t.Fatalf("got %q", line)
+	}
+	for last.Line() != "x" {
+	}
+	last.Send("PUB up 1\r\n+\r\n")
+	atHub.Want("MSG up 2 1", "+")
+}

@@ -3,6 +3,7 @@ package leafnode
 import (
 	"time"
 
+	"dunlin/internal/core/forward"
 	"dunlin/internal/core/sublist"
 	"dunlin/internal/engine/broker"
 	"dunlin/internal/proto/routewire"
@@ -73,8 +74,14 @@ func (o *outlet) DeliverQueues(m *wire.Msg, _ *sublist.Sub, queues []string, b *
 }
 
 // sameCluster reports whether the messages of b come from the cluster at the other end, whose servers already have
-// them.
+// them. What comes from a hub does not even return there through a service import: if the hub imports in the other
+// direction, a request would circulate for ever.
 func (c *Conn) sameCluster(b *sublist.Batch) bool {
+	if c.Kind == forward.Hub {
+		if from, ok := b.Origin.(*outlet); ok && from.conn.Kind == forward.Hub {
+			return from.conn.peer.Load().cluster == c.peer.Load().cluster
+		}
+	}
 	return b.Edge != nil && string(b.Edge) == c.peer.Load().cluster
 }
 
