@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"dunlin/internal/core/perm"
+	"dunlin/internal/engine/authn"
 	"dunlin/internal/ops/config"
 	"dunlin/internal/proto/sysapi"
 	"dunlin/internal/testkit"
@@ -61,6 +63,34 @@ func TestLeafOfCluster(t *testing.T) {
 	}
 	far.Send("PUB a.b 1\r\nx\r\n")
 	edge.Want("MSG a.b 21 1", "x")
+}
+
+// TestLeafWideQueueGroups: all shops run the same program, whose queue group listens to all prices. Each message goes to
+// the one shop that may have it, also from another server of the hub.
+func TestLeafWideQueueGroups(t *testing.T) {
+	h := hubs(t, 2, func(o *server.Options) {
+		o.Auth.Users = []*authn.User{{Name: "office", Password: "office"}}
+		for _, shop := range []string{"shop0", "shop1"} {
+			o.Auth.Users = append(o.Auth.Users, &authn.User{Name: shop, Password: "pw", Permissions: &perm.Permissions{Subscribe: &perm.Subjects{Allow: []string{"prices." + shop}}}})
+		}
+	})
+	var tills []*testkit.Client
+	for i, s := range h {
+		l := topo.StartLeaf(t, fmt.Sprint("L", i), func(o *server.Options) {
+			o.LeafNodes.Remotes[0].URLs[0].User = url.UserPassword(fmt.Sprint("shop", i), "pw")
+		}, s)
+		tills = append(tills, testkit.Join(t, l.Address(), ""))
+		tills[i].Send("SUB prices.> tills 1\r\n")
+	}
+	office := testkit.JoinAs(t, h[0], "office")
+	office.Reached(tills[1], "prices.shop1")
+	office.Reached(tills[0], "prices.shop0")
+	for range 30 {
+		office.Send("PUB prices.shop0 1\r\nx\r\n")
+		tills[0].Want("MSG prices.shop0 1 1", "x")
+	}
+	tills[1].Send("UNSUB 1\r\n")
+	unanswered(t, office, "prices.shop1")
 }
 
 // TestLeafMoves: a leaf node reconnects to another server of the hub before the first one has noticed that it had gone.

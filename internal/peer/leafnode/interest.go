@@ -2,13 +2,16 @@ package leafnode
 
 import (
 	"context"
+	"strings"
 
 	"dunlin/internal/core/account"
 	"dunlin/internal/core/forward"
 	"dunlin/internal/core/interest"
 	"dunlin/internal/core/perm"
+	"dunlin/internal/core/sublist"
 	"dunlin/internal/peer/announce"
 	"dunlin/internal/proto/routewire"
+	"dunlin/internal/proto/subject"
 )
 
 // newTeller returns the announcer of this side's interest.
@@ -61,4 +64,40 @@ func (c *Conn) begin() {
 		}
 	}
 	c.Flush()
+}
+
+// narrowed counts a queue subscription that is wider than the allow list as the parts that the list allows. Otherwise
+// other servers would choose this member for messages that it may not get, and the group would lose them.
+type narrowed struct {
+	sublist.Counter
+	allowed *perm.Set
+	entries []string // the subjects of the allow list
+}
+
+// narrow returns the counter for the interest of the other side.
+func (c *Conn) narrow(count sublist.Counter) sublist.Counter {
+	r := c.rights.Load()
+	if r.out == nil || r.answers != nil { // with answers, any subject may be that of a reply
+		return count
+	}
+	n := &narrowed{Counter: count, allowed: r.out.lists()}
+	for _, entry := range n.allowed.Lists().Subscribe.Allow {
+		if subj, _, _ := strings.Cut(entry, " "); !strings.HasPrefix(subj, account.LoopPrefix) {
+			n.entries = append(n.entries, subj)
+		}
+	}
+	return n
+}
+
+// Change implements sublist.Counter.
+func (n *narrowed) Change(subj, queue string, delta int32) {
+	if queue == "" || n.allowed.CanSubscribe([]byte(subj), []byte(queue)) {
+		n.Counter.Change(subj, queue, delta)
+		return
+	}
+	for _, entry := range n.entries {
+		if both, ok := subject.Intersect(subj, entry); ok && n.allowed.CanSubscribe([]byte(both), []byte(queue)) {
+			n.Counter.Change(both, queue, delta)
+		}
+	}
 }

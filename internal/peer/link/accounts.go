@@ -77,6 +77,9 @@ func (c *Conn) open(name string) *Account {
 	acc.Links.Add(1)
 	in := &Account{Account: acc, sink: c.Sink(acc), pub: broker.New(acc, c.ID)}
 	in.remote = c.remote(in, c.Kind, c.Cluster, c.Own)
+	if c.Narrow != nil {
+		in.remote.Count = c.Narrow(in.remote.Count)
+	}
 	if c.Kind.Edge() {
 		acc.Attach(in.remote, in.sink, c.Kind)
 	}
