@@ -1,6 +1,7 @@
 package leafnode
 
 import (
+	"bytes"
 	"fmt"
 	"log/slog"
 	"time"
@@ -127,6 +128,9 @@ func (e *entrance) interest(wants bool) {
 	}
 	if r := c.rights.Load(); wants && (r.private(p.Subject) || r.answers == nil && !r.out.allowsSome(p.Subject, p.Queue)) {
 		return
+	}
+	if c.storesAlone() && bytes.HasPrefix(p.Subject, []byte(mqttTake)) {
+		return // another leaf node with streams would wait for a session that is not its own
 	}
 	if wants && !c.room() {
 		c.crowded()
