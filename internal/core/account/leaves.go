@@ -2,6 +2,8 @@ package account
 
 import (
 	"crypto/rand"
+	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 
@@ -32,9 +34,15 @@ type Leaves struct {
 	// Past is the traffic of connections to leaf nodes and hubs that have ended.
 	Past Traffic
 
+	imported interest.Source // the shadows of other accounts' leaf nodes
+
 	mu      sync.Mutex
 	sources map[string]*source
+	edges   map[sublist.Sink]*edge
 }
+
+// LoopPrefix begins the subjects with which servers detect loops.
+const LoopPrefix = "$LDS."
 
 // Traffic counts messages and their bytes.
 type Traffic struct{ InMsgs, InBytes, OutMsgs, OutBytes atomic.Int64 }
@@ -62,7 +70,7 @@ type source struct {
 
 // NewLeaves returns the state for one account.
 func NewLeaves(e Edges) *Leaves {
-	v := &Leaves{sources: make(map[string]*source)}
+	v := &Leaves{sources: make(map[string]*source), edges: make(map[sublist.Sink]*edge)}
 	if e.Reserved {
 		v.Here = new(interest.Ledger)
 	}
@@ -72,7 +80,7 @@ func NewLeaves(e Edges) *Leaves {
 			v.Down = &interest.Ledger{Shared: true}
 		}
 	}
-	v.Loop = "$LDS." + rand.Text()
+	v.Loop = LoopPrefix + rand.Text()
 	v.change(v.Loop, "", 1)
 	return v
 }
@@ -141,6 +149,14 @@ func (a *Account) Await(subj string, delta int32) {
 	if a.Leaves != nil {
 		a.Leaves.changeDown(subj, "", delta)
 	}
+}
+
+// EdgeAnswers reports whether a leaf node or hub of this cluster serves a call of the JetStream API.
+func (a *Account) EdgeAnswers(call []byte) bool {
+	serves := func(s *sublist.Sub) bool { return s.Kind.Falls() && strings.HasPrefix(s.Subject(), "$JS.API.") }
+	var found sublist.Result
+	a.Subs.Match(call, &found)
+	return slices.ContainsFunc(found.Edges, serves) || slices.ContainsFunc(found.Peers, serves) || a.Subs.Below([]byte("$JS.API"), serves)
 }
 
 // remap counts the source subjects of mappings.

@@ -211,6 +211,7 @@ func (r *reader) finish() {
 	}
 	r.checkDefaultDomains()
 	r.checkMQTTDomain()
+	r.checkExtension()
 }
 
 // callout checks what the service decides about.

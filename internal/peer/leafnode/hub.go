@@ -144,8 +144,12 @@ func (c *Conn) connected(arg []byte) {
 	if id == nil {
 		return
 	}
+	server := m.ServerID
+	if !isName(server) { // routes need a name for the origin of its interest, which no other leaf node has
+		server = fmt.Sprintf("%s-%d", c.cfg.Info.ServerID, c.ID)
+	}
 	p := &peer{
-		id: m.ServerID, name: m.Name, cluster: cmp.Or(m.Cluster, m.ServerID), account: m.RemoteAccount, headers: m.Headers && c.cfg.Info.Headers, traces: m.Traces(),
+		id: server, name: m.Name, cluster: cmp.Or(m.Cluster, server), account: m.RemoteAccount, headers: m.Headers && c.cfg.Info.Headers, traces: m.Traces(),
 		streams: m.JetStream, domain: m.Domain, version: m.Version,
 	}
 	if !c.account.Admit(c.nodes.replaces(c.account, p)) {
@@ -154,7 +158,7 @@ func (c *Conn) connected(arg []byte) {
 		return
 	}
 	c.counted = true
-	r, err := ofUser(id.RawPermissions, mapping.Accounts{Own: m.RemoteAccount, LeafRemote: c.account.Name}.ResolveAll(m.DenyPub))
+	r, err := ofUser(c.home(), id.RawPermissions, mapping.Accounts{Own: m.RemoteAccount, LeafRemote: c.account.Name}.ResolveAll(m.DenyPub))
 	if err != nil {
 		c.Violation("The leaf node denies what is not a subject: " + err.Error())
 		return
@@ -184,7 +188,7 @@ func (c *Conn) unfit(m *routewire.LeafConnect) (reason sysapi.CloseReason, text 
 		return sysapi.MinimumVersionRequired, fmt.Sprintf("connection rejected since minimum version required is %q", c.cfg.MinVersion)
 	case own != "" && m.Cluster == own:
 		return sysapi.ClusterNamesIdentical, textSameCluster
-	case !isName(cmp.Or(m.Cluster, m.ServerID)):
+	case m.Cluster != "" && !isName(m.Cluster):
 		return sysapi.ProtocolViolation, "the leaf node has no valid cluster name"
 	}
 	return sysapi.NotClosed, ""
@@ -211,6 +215,14 @@ func (c *Conn) welcome(p *perm.Permissions) *routewire.LeafInfo {
 	return info
 }
 
+// auth returns the authenticator of cfg for the port that the leaf node has connected to.
+func (c *Conn) auth(cfg *Config) *authn.Authenticator {
+	if c.web {
+		return cfg.WebAuth
+	}
+	return cfg.Auth
+}
+
 // login returns the identity of the leaf node, or nil if it is refused.
 func (c *Conn) login(m *routewire.LeafConnect) *authn.Identity {
 	ctx, cancel := context.WithTimeout(c.Ctx, c.cfg.AuthTimeout)
@@ -219,7 +231,7 @@ func (c *Conn) login(m *routewire.LeafConnect) *authn.Identity {
 		Addr: c.Address(), User: m.User, Password: m.Pass, Token: m.Token, Nkey: m.Nkey, Sig: m.Sig, JWT: m.JWT,
 		Nonce: []byte(c.nonce), TLS: c.TLSState(), ConnType: c.connType(),
 	}
-	id, err := c.cfg.Auth.Authenticate(ctx, c.request)
+	id, err := c.auth(c.cfg).Authenticate(ctx, c.request)
 	switch {
 	case errors.Is(err, authn.ErrTimeout):
 		c.Say(slog.LevelError, err.Error())
@@ -262,7 +274,7 @@ func (c *Conn) expired() {
 	cfg := c.nodes.cfg.Load()
 	ctx, cancel := context.WithTimeout(c.Ctx, cfg.AuthTimeout)
 	defer cancel()
-	if _, err := cfg.Auth.Renew(ctx, c.user, c.request, true); err != nil {
+	if _, err := c.auth(cfg).Renew(ctx, c.user, c.request, true); err != nil {
 		c.Say(slog.LevelError, err.Error())
 		c.End(authn.Farewell(err))
 		return
@@ -285,7 +297,7 @@ func (c *Conn) judge() {
 	if id == nil || id.Signed == nil || c.ClosedFor() != sysapi.NotClosed {
 		return
 	}
-	now, err := c.nodes.cfg.Load().Auth.Renew(c.Ctx, id, c.request, false)
+	now, err := c.auth(c.nodes.cfg.Load()).Renew(c.Ctx, id, c.request, false)
 	switch {
 	case err != nil:
 		c.Say(slog.LevelError, err.Error())

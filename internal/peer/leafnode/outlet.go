@@ -3,6 +3,7 @@ package leafnode
 import (
 	"time"
 
+	"dunlin/internal/core/forward"
 	"dunlin/internal/core/sublist"
 	"dunlin/internal/engine/broker"
 	"dunlin/internal/proto/routewire"
@@ -73,8 +74,14 @@ func (o *outlet) DeliverQueues(m *wire.Msg, _ *sublist.Sub, queues []string, b *
 }
 
 // sameCluster reports whether the messages of b come from the cluster at the other end, whose servers already have
-// them.
+// them. What comes from a hub does not even return there through a service import: if the hub imports in the other
+// direction, a request would circulate for ever.
 func (c *Conn) sameCluster(b *sublist.Batch) bool {
+	if c.Kind == forward.Hub {
+		if from, ok := b.Origin.(*outlet); ok && from.conn.Kind == forward.Hub {
+			return from.conn.peer.Load().cluster == c.peer.Load().cluster
+		}
+	}
 	return b.Edge != nil && string(b.Edge) == c.peer.Load().cluster
 }
 
@@ -88,7 +95,15 @@ func (o *outlet) append(m *wire.Msg, queues []string, b *sublist.Batch) bool {
 	case c.Pending() > c.Limits().MaxPending && c.overflow.Refuse(&c.Conn, m, b, c.peerName):
 		return false
 	}
-	r := c.rights.Load()
+	r, site := c.rights.Load(), c.site
+	copies := r.isCopy(m.Subject)
+	if from := c.otherStorage(m, b); from != nil {
+		if isMQTTState(m.Subject) {
+			return false
+		}
+		_, copies = cutTopic(m.Subject)
+		site = from.site()
+	}
 	passed := r.out.screen(m)
 	if passed == nil {
 		o.withheld(m)
@@ -97,8 +112,8 @@ func (o *outlet) append(m *wire.Msg, queues []string, b *sublist.Batch) bool {
 	if m = passed; m.Header > 0 && !c.peer.Load().headers {
 		m = routewire.WithoutHeader(m)
 	}
-	if r.isCopy(m.Subject) {
-		copied := logCopy(m, c.site)
+	if copies {
+		copied := logCopy(m, site)
 		m = &copied
 	}
 	queues, fits := c.Trim(m, 0, queues)
