@@ -9,6 +9,7 @@ import (
 
 	"dunlin/internal/base/version"
 	"dunlin/internal/core/mesh"
+	"dunlin/internal/engine/mqttstore"
 	"dunlin/internal/ops/status"
 	"dunlin/internal/peer/client"
 	"dunlin/internal/peer/conn"
@@ -70,10 +71,20 @@ func (p *mqttPort) configure(cfg *client.Config, o *MQTT, web *loginPolicy) {
 		own.TLSTimeout = o.TLS.Timeout
 	}
 	p.tcp.config.Store(own)
+	if service := p.service.Load(); service != nil {
+		service.Configure(mqttSettings(o))
+	}
 	if web != nil {
 		overWeb := *own
 		overWeb.PinnedCerts = web.pins
 		p.web.config.Store(&overWeb)
+	}
+}
+
+func mqttSettings(o *MQTT) mqtt.Settings {
+	return mqtt.Settings{
+		Replicas: o.Replicas, AckWait: o.AckWait, MaxAckPending: o.MaxAckPending,
+		RejectQoS2: o.RejectQoS2Publish, DowngradeQoS2: o.DowngradeQoS2Subscribe,
 	}
 }
 
@@ -89,14 +100,19 @@ func (p *mqttPort) open(opts *Options) error { return p.bind(opts.MQTT.Host, opt
 // listen accepts MQTT clients.
 func (p *mqttPort) listen(opts *Options) error {
 	o := &opts.MQTT
+	store := mqttstore.Options{Last: p.streams.lastSequence, Timeout: o.APITimeout, Serves: p.servesStreams}
+	if !opts.JetStream {
+		store.Domain = o.Domain
+	}
 	service := mqtt.NewService(p.group, p.log, routewire.Hash(p.id), mqtt.Options{
-		Replicas: o.Replicas, SessionExpiry: o.SessionExpiry, Version: "dunlin version " + version.Dunlin, Start: p.start, Last: p.streams.lastSequence,
+		Settings: mqttSettings(o), SessionExpiry: o.SessionExpiry, Version: "dunlin version " + version.Dunlin, Start: p.start,
+		Store:        store,
 		OlderServers: p.streams.hasPeerWithoutOwners,
 	})
 	p.service.Store(service)
 	if e := p.streams.engine.Load(); e != nil {
 		for _, a := range p.tenants.all() {
-			if e.Has(a.Name, mqtt.SessionsStream) {
+			if e.Has(a.Name, mqttstore.SessionsStream) {
 				service.AddAccount(a) // stored sessions need attention even before their clients connect
 			}
 		}
@@ -107,6 +123,12 @@ func (p *mqttPort) listen(opts *Options) error {
 		h.welcome(mqtt.New(nc, h.clients.nextID(), client.MQTT, h, h.group, &h.limits))
 	})
 	return nil
+}
+
+// servesStreams reports whether this server has streams, and no nats-server of its cluster answers in its place.
+func (p *mqttPort) servesStreams() bool {
+	e := p.streams.engine.Load()
+	return e != nil && e.Neighbour() == nil
 }
 
 // admitWebSocket serves w as an MQTT client, unless the limit is reached.
@@ -131,6 +153,7 @@ func (s *Server) MQTTAddr() net.Addr { return s.mqtt.lastAddr() }
 func (p *mqttPort) report(opts *Options, v *sysapi.Varz) {
 	o := &opts.MQTT
 	v.MQTT = sysapi.MQTTVarz{Host: o.Host, Port: o.Port, NoAuthUser: o.NoAuthUser, AuthTimeout: o.AuthTimeout.Seconds()}
+	v.MQTT.JsDomain, v.MQTT.AckWait, v.MQTT.MaxAckPending = o.Domain, o.AckWait, o.MaxAckPending
 	if h := p.service.Load(); h != nil {
 		st := h.Stats()
 		v.MQTT.Clients, v.MQTT.AwaySessions = st.Connected, st.Away

@@ -41,6 +41,7 @@ func TestScripts(t *testing.T) {
 }
 
 type script struct {
+	window     int // of the replay
 	backlog    Backlog
 	retained   Retained
 	scan       Scan
@@ -159,12 +160,13 @@ func (s *script) callReplay(c call) string {
 	case "pop":
 		return either(r.Pop(), "store the session, ", "nothing to store, ") + s.showReplays()
 	case "start": // FREE
+		s.window = p.Open() + c.number(1)
 		return either(p.StartRead(c.number(1)), fmt.Sprint("read from ", p.Next()), "no read")
 	case "read": // SEQ
 		if !p.AdmitRead(c.seq(1)) {
 			return "not admitted"
 		}
-		return showVerdict(&p.Cursor, c.seq(1), p.Offer(c.seq(1)))
+		return showVerdict(&p.Cursor, c.seq(1), p.Offer(c.seq(1), s.window-p.Open()))
 	case "end": // [more]
 		p.EndRead(c.has("more"))
 		return either(p.Finished(), "finished", "unfinished")
@@ -257,12 +259,9 @@ func (s *script) callUnreleased(c call) string {
 		return mqttwire.Message{ID: id, Topic: []byte(c.words[2]), Payload: make([]byte, c.number(3))}
 	}
 	switch c.words[0] {
-	case "add": // ID TOPIC SIZE [stored | released]
+	case "add": // ID TOPIC SIZE [stored]
 		h := &Held{Message: message()}
-		if c.has("released") {
-			h = &Held{Message: mqttwire.Message{ID: id}, Digest: Digest(&h.Message)}
-		}
-		if c.has("stored") || c.has("released") {
+		if c.has("stored") {
 			h.Seq = 1
 		}
 		u.Add(h)
@@ -271,12 +270,6 @@ func (s *script) callUnreleased(c call) string {
 		return either(u.Remove(id) != nil, "removed, ", "unknown ID, ") + either(u.Full(), "full", "not full")
 	case "stored": // ID
 		return fmt.Sprint(u.Get(id).Stored())
-	case "repeat": // ID TOPIC SIZE
-		m := message()
-		return either(u.Get(id).Matches(&m), "same message", "another message")
-	case "digest": // ID TOPIC SIZE
-		m := message()
-		return Digest(&m)
 	}
 	return c.unknown()
 }

@@ -210,6 +210,8 @@ func (r *reader) finish() {
 		r.callout(r.auth.callout)
 	}
 	r.checkDefaultDomains()
+	r.checkMQTTDomain()
+	r.checkExtension()
 }
 
 // callout checks what the service decides about.

@@ -93,9 +93,9 @@ type peer struct {
 }
 
 // replacedBy reports whether next is the same leaf node. A server may connect several of its accounts to one account of
-// the hub.
+// the hub, and nats-server before 2.10 does not say which one a connection is for.
 func (p *peer) replacedBy(next *peer) bool {
-	return next.id != "" && p.id == next.id && p.account == next.account
+	return next.account != "" && p.id == next.id && p.account == next.account
 }
 
 // newConn creates a connection for nc. web is nil without WebSocket, remote is nil if nc was accepted.
@@ -119,6 +119,7 @@ func (n *Nodes) newConn(nc net.Conn, web *conn.WebSocket, remote *Remote) *Conn 
 		Account: func(string) *account.Account { return c.account },
 		Asked:   c.await,
 		Mapped:  c.entrance.mayMap,
+		Narrow:  c.narrow,
 		Sink:    func(*account.Account) sublist.PeerSink { return &outlet{c} },
 	})
 	if web != nil {
@@ -169,7 +170,9 @@ const pingAgain = 2 * time.Second
 // Pings implements conn.Owner.
 func (c *Conn) Pings() conn.Pings {
 	p := c.Conn.Pings()
-	p.Again = max(pingAgain, 4*c.RTT())
+	if !c.nodes.cfg.Load().PatientPings {
+		p.Again = max(pingAgain, 4*c.RTT())
+	}
 	return p
 }
 
@@ -204,7 +207,7 @@ const firstPing = time.Second
 
 // accepted starts normal operation after the handshake.
 func (c *Conn) accepted(p *peer, r *rights) {
-	r.streams = p.streams && c.cfg.Streams
+	r.separate(c.cfg, c.account.Name, c.Kind, p.streams)
 	c.site = cmp.Or(c.nodes.server.Cluster(), c.cfg.Info.ServerName)
 	c.peer.Store(p)
 	c.rights.Store(r)

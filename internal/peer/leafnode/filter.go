@@ -3,6 +3,7 @@ package leafnode
 import (
 	"bytes"
 
+	"dunlin/internal/core/account"
 	"dunlin/internal/core/perm"
 	"dunlin/internal/proto/jsapi"
 	"dunlin/internal/proto/routewire"
@@ -14,27 +15,28 @@ import (
 type filter struct {
 	all    *perm.Set // the allow and deny lists, as permissions to subscribe
 	denied *perm.Set // only the deny lists; nil if they are empty
+	home   string    // the domain in which the deny lists also apply behind its prefix, or anyDomain
 }
 
-// loopPrefix begins the subjects with which servers detect loops. Permissions do not apply to them.
-const loopPrefix = "$LDS."
+// anyDomain is the home of an account without streams on this server: it may use those of any domain as its own.
+const anyDomain = "*"
 
 // newFilter returns the filter for the subjects that all lists allow, or nil if there is no restriction.
-func newFilter(lists ...*perm.Subjects) (*filter, error) {
+func newFilter(home string, lists ...*perm.Subjects) (*filter, error) {
 	var all perm.Subjects
 	for _, l := range lists {
 		if l == nil {
 			continue
 		}
 		if l.Allow != nil {
-			all.Allow = append(append([]string{}, l.Allow...), loopPrefix+">")
+			all.Allow = append(append([]string{}, l.Allow...), account.LoopPrefix+">") // permissions do not apply to loop detection
 		}
 		all.Deny = append(all.Deny, l.Deny...)
 	}
 	if all.Allow == nil && len(all.Deny) == 0 {
 		return nil, nil
 	}
-	var f filter
+	f := filter{home: home}
 	var err error
 	if f.all, err = perm.Compile(&perm.Permissions{Subscribe: &all}); err == nil && len(all.Deny) > 0 {
 		f.denied, err = perm.Compile(&perm.Permissions{Subscribe: &perm.Subjects{Deny: all.Deny}})
@@ -42,12 +44,17 @@ func newFilter(lists ...*perm.Subjects) (*filter, error) {
 	return &f, err
 }
 
-// interest returns the subscriptions that may be announced for messages in the filter's direction.
-func (f *filter) interest() *perm.Set {
+// lists returns the permissions of the filter's direction.
+func (f *filter) lists() *perm.Set {
 	if f == nil {
 		return nil
 	}
 	return f.all
+}
+
+// allowsSome reports whether a subscription may match messages that may pass.
+func (f *filter) allowsSome(subj, queue []byte) bool {
+	return f.lists().CanReceiveSome(subj, queue)
 }
 
 // allows reports whether a message to subj may pass, for a queue group unless queue is empty.
@@ -68,7 +75,11 @@ func (f *filter) allows(subj, queue []byte) bool {
 	if topic, ok := topicIn(subj); ok {
 		return f.all.CanSubscribe(topic, nil)
 	}
-	// An allow list names the domains that may be used. What a deny list names is denied in every domain.
+	// An allow list names the domains that may be used. A deny list without a domain is about this side's own
+	// streams, however they are addressed.
+	if domain, _, _ := bytes.Cut(bytes.TrimPrefix(subj, []byte("$JS.")), []byte(".")); f.home != anyDomain && string(domain) != f.home {
+		return true
+	}
 	var room [256]byte
 	plain, ok := withoutDomain(room[:0], subj)
 	return !ok || f.denied.CanSubscribe(plain, queue)

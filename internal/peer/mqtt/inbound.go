@@ -2,15 +2,14 @@ package mqtt
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"strconv"
-	"time"
 
 	"dunlin/internal/base/task"
 	"dunlin/internal/core/mqttsession"
-	"dunlin/internal/proto/jsapi"
+	"dunlin/internal/engine/mqttstore"
 	"dunlin/internal/proto/mqttwire"
-	"dunlin/internal/proto/wire"
 )
 
 var errTooManyPending = &mqttwire.Error{Code: mqttwire.CodeReceiveMaxExceeded, Text: "more messages wait for their acknowledgement than there are packet ids"}
@@ -49,7 +48,7 @@ func (a *acker) resolveStore(t mqttwire.Type, id uint16, code byte) (over bool) 
 // handleStored handles a stream's response to a message that the client published with a packet ID.
 func (a *acker) handleStored(kind byte, id uint16, ack []byte) (over bool) {
 	c, t, code := a.conn, mqttwire.Puback, byte(mqttwire.CodeSuccess)
-	if storeFailed(ack) {
+	if mqttstore.StoreFailed(ack) {
 		code = mqttwire.CodeQuotaExceeded
 	}
 	switch {
@@ -63,37 +62,30 @@ func (a *acker) handleStored(kind byte, id uint16, ack []byte) (over bool) {
 			c.qos2.Remove(id) // the client may reuse the packet ID
 		} else if h := c.qos2.Get(id); h != nil {
 			_, seq, _ := bytes.Cut(ack, []byte(`"seq":`))
-			h.Seq = leadingNumber(seq)
+			h.Seq = mqttstore.LeadingNumber(seq)
 		}
 	}
-	if code != mqttwire.CodeSuccess && c.version != mqttwire.V5 { // MQTT 3.1.1 has no negative acknowledgement
+	// MQTT 3.1.1 has no negative acknowledgement, and after PUBREC the server may not refuse a message any more.
+	if code != mqttwire.CodeSuccess && (c.version != mqttwire.V5 || t == mqttwire.Pubcomp) {
 		a.lost = true
 		return false
 	}
 	return a.resolveStore(t, id, code)
 }
 
-// Header fields of a QoS 2 message in the stream of sessions.
-const (
-	topicField  = "Nmqtt-Topic"
-	retainField = "Nmqtt-Retain"
-	doneField   = "Nmqtt-Done" // the digest that replaces a released message
-)
-
 // qos2Receiver receives QoS 2 messages. It stores each in the stream of sessions before PUBREC, and publishes it at
 // PUBREL. The lock guards its cache.
+//
+// A PUBLISH whose packet ID is not in the cache replaces whatever the stream has for that ID, even if it is marked as a
+// duplicate and has the same content. The stream's copy has either not been released, or belongs to a finished exchange.
 type qos2Receiver struct {
 	conn *conn
 	mqttsession.Unreleased
+	uncached bool // the stream may have messages of this session that are not in the cache; only the reader uses it
 }
 
 func (r *qos2Receiver) handlePublish(m *mqttwire.Message) error {
 	c := r.conn
-	if m.Dup {
-		if known, err := r.answerRepeat(m); known || err != nil {
-			return err
-		}
-	}
 	var room [topicBufferMax]byte
 	subj, err := checkTopics(room[:0], m)
 	if err != nil {
@@ -118,34 +110,12 @@ func (r *qos2Receiver) handlePublish(m *mqttwire.Message) error {
 			Topic: bytes.Clone(m.Topic), Payload: bytes.Clone(m.Payload), Props: bytes.Clone(m.Props),
 			QoS: 2, ID: m.ID, Retain: m.Retain,
 		}})
-	}
-	// The subject names the session, so the topic is stored as one more property.
-	topic := mqttwire.Property{ID: mqttwire.UserProperty, Data: []byte(topicField), Value: m.Topic}
-	props := mqttwire.AppendProperty(bytes.Clone(m.Props), &topic)
-	if m.Retain {
-		props = mqttwire.AppendProperty(props, &mqttwire.Property{ID: mqttwire.UserProperty, Data: []byte(retainField)})
+	default:
+		r.uncached = true
 	}
 	key := strconv.AppendUint([]byte(c.session.key+"."), uint64(m.ID), 10)
-	c.publisher.forwardToStream(qos2Prefix, key, kindQoS2Held, uint64(m.ID), mqttwire.AppendHeader(nil, 2, props), m.Payload)
+	c.publisher.forwardToStream(mqttstore.QoS2Prefix, key, kindQoS2Held, uint64(m.ID), mqttstore.HeldHeader(m), m.Payload)
 	return nil
-}
-
-// answerRepeat acknowledges m and returns true if it was already stored before a crash. Some clients publish a message
-// again even after they have released it.
-func (r *qos2Receiver) answerRepeat(m *mqttwire.Message) (bool, error) {
-	r.conn.queue.Lock()
-	cached := r.Get(m.ID) != nil
-	r.conn.queue.Unlock()
-	if cached {
-		return false, nil
-	}
-	h, err := r.loadMessage(m.ID)
-	if h == nil || !h.Matches(m) {
-		return false, err
-	}
-	r.cacheMessage(h)
-	r.conn.acker.acknowledgeNow(mqttwire.Pubrec, m.ID, mqttwire.CodeSuccess)
-	return true, nil
 }
 
 // expect prepares the PUBREC for a message, and sends it if the message is stored already. ok is false if too many are
@@ -168,6 +138,10 @@ func (r *qos2Receiver) handlePubrel(id uint16) (err error) {
 		h = r.Get(id)
 		stored = h.Stored()
 	})
+	if h == nil && !r.uncached { // anything in the stream is left over from an earlier session
+		c.acker.acknowledgeNow(mqttwire.Pubcomp, id, mqttwire.CodeIDNotFound)
+		return nil
+	}
 	if !stored {
 		if h, err = r.loadMessage(id); err != nil {
 			return err
@@ -178,20 +152,17 @@ func (r *qos2Receiver) handlePubrel(id uint16) (err error) {
 		}
 		r.cacheMessage(h)
 	}
-	if h.Digest != "" {
+	if h.Done {
 		c.acker.acknowledgeNow(mqttwire.Pubcomp, id, mqttwire.CodeSuccess)
 		return nil
 	}
 	return c.publisher.publishAndStore(&h.Message, mqttwire.Pubcomp, kindQoS2Stored, fmt.Appendf(nil, "q2-%d", h.Seq))
 }
 
-// completeExchange drops a message at PUBCOMP, and on success replaces its stored copy by its digest. The caller holds
-// the lock.
+// completeExchange drops a message at PUBCOMP, and on success its stored copy too. The caller holds the lock.
 func (r *qos2Receiver) completeExchange(ack mqttsession.Ack) {
-	if h := r.Remove(ack.ID); ack.Code == mqttwire.CodeSuccess && h.Stored() && h.Digest == "" {
-		header := fmt.Appendf(nil, "NATS/1.0\r\n%s:%d\r\n%s:%ds\r\n%s:%s\r\n\r\n",
-			jsapi.HdrExpectedSubjSeq, h.Seq, jsapi.HdrTTL, duplicateWindow/time.Second, doneField, mqttsession.Digest(&h.Message))
-		r.conn.acct.client.Publish(r.subjectOf(ack.ID), "", header, nil)
+	if h := r.Remove(ack.ID); ack.Code == mqttwire.CodeSuccess && h.Stored() && !h.Done {
+		r.conn.acct.store.DropHeld(r.subjectOf(ack.ID), h.Seq)
 	}
 }
 
@@ -202,39 +173,33 @@ func (r *qos2Receiver) cacheMessage(h *mqttsession.Held) {
 }
 
 func (r *qos2Receiver) subjectOf(id uint16) string {
-	return qos2Prefix + r.conn.session.key + "." + strconv.Itoa(int(id))
+	return mqttstore.QoS2Prefix + r.conn.session.key + "." + strconv.Itoa(int(id))
 }
 
 // loadMessage reads the message with a packet ID from the stream of sessions. It returns nil if there is none.
 func (r *qos2Receiver) loadMessage(id uint16) (*mqttsession.Held, error) {
-	resp, err := r.conn.acct.request(r.conn.client.Context(), lastInSessions+r.subjectOf(id), nil)
+	h, err := r.conn.acct.store.ReadHeld(r.conn.client.Context(), r.subjectOf(id))
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", errUnavailable, err)
 	}
-	if isStatus(resp.header) || len(resp.header) == 0 {
-		return nil, nil
-	}
-	h := &mqttsession.Held{Seq: seqOf(resp.header), Digest: string(wire.Field(resp.header, doneField))}
-	m := &h.Message
-	m.ID, m.QoS = id, 2
-	if h.Digest != "" {
-		return h, nil
-	}
-	m.Payload = resp.body
-	props, _ := mqttwire.AppendProperties(nil, resp.header, 0)
-	list := mqttwire.Properties(props)
-	for p := (mqttwire.Property{}); list.Next(&p); {
-		switch {
-		case p.ID == mqttwire.UserProperty && string(p.Data) == topicField:
-			m.Topic = bytes.Clone(p.Value)
-		case p.ID == mqttwire.UserProperty && string(p.Data) == retainField:
-			m.Retain = true
-		default:
-			m.Props = mqttwire.AppendProperty(m.Props, &p)
-		}
-	}
-	if len(m.Topic) == 0 {
-		return nil, fmt.Errorf("the message with packet id %d is stored without its topic", id)
+	if h != nil {
+		h.Message.ID = id
 	}
 	return h, nil
+}
+
+// dropUnreleased removes the QoS 2 messages of a session that has ended. After an error, the cleaner finds them.
+func (a *accountState) dropUnreleased(ctx context.Context, key string) {
+	if err := a.store.DropSessionHeld(ctx, key); err != nil {
+		a.service.log.Debug("MQTT: the unreleased messages of an ended session are removed later: " + err.Error())
+	}
+}
+
+// hasSession reports whether a session exists, or may exist.
+func (a *accountState) hasSession(ctx context.Context, key string) bool {
+	if a.isConnected(key) || a.isOffline(key) {
+		return true
+	}
+	r, err := a.findRecord(ctx, key)
+	return r != nil || err != nil
 }

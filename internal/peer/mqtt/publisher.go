@@ -7,10 +7,12 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 
 	"dunlin/internal/base/bufpool"
 	"dunlin/internal/base/task"
 	"dunlin/internal/core/sublist"
+	"dunlin/internal/engine/mqttstore"
 	"dunlin/internal/proto/jsapi"
 	"dunlin/internal/proto/mqttwire"
 	"dunlin/internal/proto/subject"
@@ -27,7 +29,7 @@ const (
 	aliasMax       = 64       // topic aliases in each direction
 	correlationMax = 256      // bytes of correlation data in a reply subject
 	scratchMin     = 16 << 10 // enough for as many small messages as are delivered together
-	headRoom       = 64       // for the header and sizes of a message without properties
+	headRoom       = 80       // for the header and sizes of a message without properties
 	forwardRoom    = 160      // for what forwardToStream adds
 	propertyRoom   = 16       // header bytes per byte of properties, in the worst case of the shortest property
 )
@@ -42,7 +44,8 @@ type publisher struct {
 	subj       []byte            // of the previous message; points into scratch
 	replies    *sublist.Sub      // for replies to requests with correlation data
 	responses  responseGrant
-	received   [3]uint32 // messages in this batch, by QoS
+	waiting    atomic.Bool // for the leader of a stream; any goroutine may ask
+	received   [3]uint32   // messages in this batch, by QoS
 }
 
 func (p *publisher) handlePublish(packet mqttwire.Packet) error {
@@ -70,6 +73,8 @@ func (p *publisher) handlePublish(packet mqttwire.Packet) error {
 		return errRetain
 	case m.QoS == 1:
 		return p.publishAndStore(&m, mqttwire.Puback, kindQoS1Stored, nil)
+	case m.QoS == 2 && c.settings().RejectQoS2:
+		return errQoS2
 	case m.QoS == 2:
 		return c.qos2.handlePublish(&m)
 	}
@@ -148,9 +153,9 @@ func (p *publisher) publishMessage(m *mqttwire.Message) (mapped []byte, allowed 
 		reply = p.scratch[from:]
 	}
 	header := mqttwire.PlainHeader(m.QoS)
-	if len(m.Props) > 0 {
+	if len(m.Props) > 0 || m.Retain {
 		from := len(p.scratch)
-		p.scratch = mqttwire.AppendHeader(p.scratch, m.QoS, m.Props)
+		p.scratch = mqttwire.AppendMessageHeader(p.scratch, m)
 		header = p.scratch[from:]
 	}
 	var out wire.Msg
@@ -158,10 +163,30 @@ func (p *publisher) publishMessage(m *mqttwire.Message) (mapped []byte, allowed 
 	if !p.conn.client.Publish(&out) {
 		return nil, false, nil
 	}
-	if len(out.Subject) > subject.LenMax-len(retainedPrefix) { // a mapping has made it longer
+	if len(out.Subject) > subject.LenMax-len(mqttstore.RetainedPrefix) { // a mapping has made it longer
 		return nil, false, errTopicLong
 	}
+	if mqttwire.SparkplugKindOf(out.Subject) == mqttwire.Birth {
+		mapped = bytes.Clone(out.Subject)
+		p.certifyBirth(*m, mapped)
+		return mapped, true, nil
+	}
 	return out.Subject, true, nil // it is empty if a mapping has dropped the message
+}
+
+// certifyBirth publishes and retains the certificate of a Sparkplug birth message, which the client was allowed to publish.
+func (p *publisher) certifyBirth(m mqttwire.Message, subj []byte) {
+	c := p.conn
+	if subj = append([]byte(mqttwire.CertificatePrefix), subj...); len(subj) > subjectMax {
+		return
+	}
+	if m.ID, m.Retain = 0, true; c.acct != nil {
+		p.storeRetained(&m, subj)
+	}
+	var out wire.Msg
+	m.QoS, m.Retain = 0, false
+	out.Compose(nil, subj, nil, m.Header(), m.Payload)
+	c.client.Forward(&out, c.client.Publisher().Lookup(subj))
 }
 
 // appendCorrelation starts the reply subject of a request that has correlation data. See replySink.
@@ -213,11 +238,7 @@ func (p *publisher) publishAndStore(m *mqttwire.Message, ack mqttwire.Type, kind
 		p.storeRetained(m, subj)
 	}
 	if wanted {
-		header := headerOf(m)
-		if msgID != nil {
-			header = appendField(slices.Clone(header), jsapi.HdrMsgID, msgID)
-		}
-		p.forwardToStream(logPrefix, subj, kind, uint64(m.ID), header, m.Payload)
+		p.forwardToStream(mqttstore.LogPrefix, subj, kind, uint64(m.ID), p.logHeader(m, msgID), m.Payload)
 	}
 	return nil
 }
@@ -228,13 +249,13 @@ func (p *publisher) needsLog(subj []byte) bool {
 	if p.conn.acct.clustered() {
 		return true
 	}
-	return p.conn.client.Wanted(append(append(p.scratch[len(p.scratch):], republishPrefix...), subj...))
+	return !p.conn.client.Publisher().Lookup(append(append(p.scratch[len(p.scratch):], mqttstore.RepublishPrefix...), subj...)).Empty()
 }
 
 // storeRetained stores m as the retained message of its subject. An empty message replaces that and then expires.
 func (p *publisher) storeRetained(m *mqttwire.Message, subj []byte) {
-	n := p.conn.acct.retainedStores.add()<<16 | uint64(m.ID)
-	p.forwardToStream(retainedPrefix, subj, kindRetainedStored, n, retainedHeader(m), m.Payload)
+	n := p.conn.acct.retainedStores.Add()<<16 | uint64(m.ID)
+	p.forwardToStream(mqttstore.RetainedPrefix, subj, kindRetainedStored, n, retainedHeader(m), m.Payload)
 }
 
 // forwardToStream publishes to a stream, using scratch if it has room. The response goes to conn.handleResponse.
@@ -252,7 +273,24 @@ func (p *publisher) forwardToStream(prefix string, subj []byte, kind byte, n uin
 	if fits {
 		p.scratch = p.scratch[:min(len(p.scratch)+len(buf), cap(p.scratch))]
 	}
-	p.conn.client.Forward(&out)
+	p.conn.client.Forward(&out, p.findStream(to))
+}
+
+// findStream returns the subscribers of a subject of the streams. If the leader is changing, it waits for the new one,
+// and the client waits with it.
+func (p *publisher) findStream(subj []byte) *sublist.Hit {
+	c := p.conn
+	pub, inlet := c.client.Publisher(), c.acct.store.InletOf(subj)
+	if !inlet.MustWait() {
+		if hit := pub.Lookup(subj); !inlet.MustWait() { // the leader may have left just before the lookup
+			return hit
+		}
+	}
+	pub.FlushAll()
+	p.waiting.Store(true)
+	inlet.Wait(c.client.Context())
+	p.waiting.Store(false)
+	return pub.Lookup(subj)
 }
 
 // reserveScratch makes room for n bytes, if necessary by delivering the messages in scratch.
@@ -292,12 +330,16 @@ func (p *publisher) flushCounts() {
 	p.received = [3]uint32{}
 }
 
-// headerOf returns the NATS header of m. The caller must not modify it.
-func headerOf(m *mqttwire.Message) []byte {
-	if len(m.Props) == 0 {
-		return mqttwire.PlainHeader(m.QoS)
+// logHeader returns the header with which m is stored in the log. msgID may be nil.
+func (p *publisher) logHeader(m *mqttwire.Message, msgID []byte) []byte {
+	c, header := p.conn, m.Header()
+	if msgID != nil {
+		header = appendField(slices.Clone(header), jsapi.HdrMsgID, msgID)
 	}
-	return mqttwire.AppendHeader(nil, m.QoS, m.Props)
+	if c.subs.noLocal > 0 {
+		header = appendField(slices.Clone(header), mqttwire.FieldOrigin, []byte(c.session.key))
+	}
+	return header
 }
 
 // retainedHeader returns the NATS header of m as a retained message, with a TTL if it expires.
@@ -306,11 +348,11 @@ func retainedHeader(m *mqttwire.Message) []byte {
 	if len(m.Payload) == 0 {
 		expiry.Num = 1
 	} else if !expires {
-		return headerOf(m)
+		return m.Header()
 	}
 	var room [16]byte
 	ttl := append(strconv.AppendUint(room[:0], uint64(max(expiry.Num, 1)), 10), 's')
-	return appendField(mqttwire.AppendHeader(nil, m.QoS, m.Props), jsapi.HdrTTL, ttl)
+	return appendField(mqttwire.AppendMessageHeader(nil, m), jsapi.HdrTTL, ttl)
 }
 
 // appendField adds a field to a complete header, in place.

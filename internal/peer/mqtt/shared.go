@@ -2,24 +2,19 @@ package mqtt
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
-	"sync"
 	"time"
 
 	"dunlin/internal/core/mqttsession"
-	"dunlin/internal/core/sublist"
+	"dunlin/internal/engine/mqttstore"
 	"dunlin/internal/proto/jsapi"
 	"dunlin/internal/proto/mqttwire"
 	"dunlin/internal/proto/wire"
 )
 
 const (
-	groupIdle     = 5 * time.Minute // a group of clean sessions is removed this long after its last member left
-	groupAckWait  = time.Minute     // a member that is silent for this long has crashed
+	groupAckWait  = time.Minute // a member that is silent for this long has crashed
 	deniedStep    = 100 * time.Millisecond
-	pullWait      = 4 * time.Minute
-	pullBatch     = 256
 	ackNak        = "-NAK"
 	ackInProgress = "+WPI"
 	ackDone       = "+ACK"
@@ -33,109 +28,28 @@ type sharedGroups struct {
 	mqttsession.Shared
 }
 
-// member is a connection's membership in one group.
-type member struct {
-	conn        *conn
-	sub         *sublist.Sub // to inbox
-	inbox       string
-	pullSubject string
-	subj, group []byte // that the user must be allowed to subscribe to
-	requested   int    // messages that the open pull request may still deliver
-	ended       bool
-}
-
-// joinGroup creates the consumer for s if necessary, and starts pulling. The reader calls it without the lock.
-func (g *sharedGroups) joinGroup(s *subscription) error {
-	c, name := g.conn, "share_"+mqttsession.Key("", string(s.Text))
-	req := jsapi.CreateConsumerRequest{Stream: messagesStream, Action: jsapi.CreateOrUpdate, Config: jsapi.ConsumerConfig{
-		Durable: name, Name: name, DeliverPolicy: jsapi.DeliverNew, AckPolicy: jsapi.AckExplicit, AckWait: groupAckWait,
-		MaxDeliver: -1, FilterSubject: logPrefix + s.subj, MaxAckPending: -1, Description: "MQTT: " + string(s.Text),
-	}}
-	if s.parent {
-		req.Config.FilterSubjects, req.Config.FilterSubject = s.appendSubjects(nil, logPrefix), ""
-	}
-	if !c.session.persistent {
-		req.Config.InactiveThreshold, req.Action = groupIdle, jsapi.CreateOnly
-	}
-	var got struct{ Error *jsapi.Error }
-	if err := c.acct.callAPI(c.client.Context(), "CONSUMER.CREATE."+messagesStream+"."+name, encodeJSON(&req), &got); err != nil {
-		return err
-	}
-	if got.Error != nil && !errors.Is(got.Error, jsapi.ErrConsumerAlreadyExists) {
-		return got.Error
-	}
-	m := &member{conn: c, pullSubject: apiPrefix + "CONSUMER.MSG.NEXT." + messagesStream + "." + name}
-	m.subj, m.group = []byte(s.subj), s.group
-	m.inbox = pullPrefix + c.acct.service.server + "." + c.cid + "." + name
-	m.sub = c.acct.subscribe(m, m.inbox)
-	c.queue.Lock()
-	defer c.queue.Unlock()
-	s.member = m
-	m.pullMessages()
-	return nil
-}
-
-// leaveGroup stops receiving from the group. m may be nil. The reader calls it without the lock.
-func (m *member) leaveGroup() {
-	if m == nil {
-		return
-	}
-	m.conn.queue.Lock()
-	m.ended = true
-	m.conn.queue.Unlock()
-	m.conn.acct.unsubscribe(m.sub)
-}
-
-// pullMessages requests as many messages as the client accepts, unless a request is open. m may be nil.
-func (m *member) pullMessages() {
-	if m == nil || m.ended || m.requested > 0 || !m.conn.mayReceive(m.subj, m.group) {
-		return
-	}
-	m.requested = min(m.conn.room(), pullBatch)
-	if m.requested > 0 {
-		body := fmt.Appendf(nil, `{"batch":%d,"expires":%d}`, m.requested, pullWait)
-		m.conn.acct.client.Request(m.pullSubject, m.inbox, nil, body)
-	}
-}
-
 func (g *sharedGroups) pullAll() {
+	if g.conn.subs.grouped == 0 {
+		return
+	}
 	for s := range g.conn.subs.all {
 		s.member.pullMessages()
 	}
 }
 
-// Deliver implements sublist.Sink.
-func (m *member) Deliver(run []wire.Msg, _ *sublist.Sub, b *sublist.Batch) int {
-	c, over := m.conn, false
-	c.queue.Lock()
-	if c.queue.Closing() || m.ended {
-		c.queue.Unlock()
-		return 0
-	}
-	sub := c.subs.find(func(s *subscription) bool { return s.member == m })
-	for i := range run {
-		if msg := &run[i]; isStatus(msg.Body[:msg.Header]) {
-			m.requested = 0 // the pull request has ended
-		} else {
-			m.requested = max(m.requested-1, 0)
-			over = c.groups.deliverMessage(msg, sub) || over
-		}
-	}
-	m.pullMessages()
-	c.flushAfter(b)
-	c.unlock(over)
-	return len(run)
-}
-
 // deliverMessage sends the client a message from a consumer, or returns it to the group. sub may be nil.
 func (g *sharedGroups) deliverMessage(m *wire.Msg, sub *subscription) (over bool) {
-	c, plain, ack := g.conn, bytes.TrimPrefix(m.Subject, []byte(logPrefix)), string(m.Reply)
+	c, plain, ack := g.conn, bytes.TrimPrefix(m.Subject, []byte(mqttstore.LogPrefix)), string(m.Reply)
 	address, ok := jsapi.ParseAckAddress(m.Reply)
 	if !ok {
 		return false // it does not come from the consumer
 	}
 	if sub == nil || c.room() == 0 {
 		c.acct.notifyConsumers(ackNak, ack)
+		return false
+	}
+	if sub.hides(plain) { // the consumer has the same filter, but does not know this rule
+		c.acct.notifyConsumers(ackDone, ack)
 		return false
 	}
 	if !c.mayReceive(plain, sub.group) { // it waits longer each time, or it would circle while no member may have it
@@ -145,7 +59,7 @@ func (g *sharedGroups) deliverMessage(m *wire.Msg, sub *subscription) (over bool
 	}
 	m.Reply = nil
 	out := mqttwire.Message{QoS: sub.logQoS(m), ID: g.NextID()}
-	sent, _, over := c.writer.writeMessage(m, plain, sub, &out)
+	sent, _, over := c.writer.writeWith(extras{storedAt: address.Time}, m, plain, sub, &out)
 	if sent {
 		g.Add(out.ID, &mqttsession.Delivery{Ack: ack, Seq: address.StreamSeq, QoS: out.QoS})
 	} else { // it can never be sent to this client
@@ -158,12 +72,9 @@ func (g *sharedGroups) deliverMessage(m *wire.Msg, sub *subscription) (over bool
 func (g *sharedGroups) handleAck(id uint16, to mqttsession.State) bool {
 	ack, confirm, known := g.Acknowledge(id, to, g.conn.session.persistent)
 	if ack != "" && confirm {
-		g.conn.acct.groupAcks.sendAcks(ack)
+		g.conn.acct.confirmAcks(ack)
 	} else if ack != "" {
 		g.conn.acct.notifyConsumers(ackDone, ack)
-	}
-	if known {
-		g.pullAll()
 	}
 	return known
 }
@@ -181,17 +92,17 @@ func (g *sharedGroups) resumeOwned(owned []mqttsession.OwnedFlight) {
 
 // refetchMessage reads a message from the log that the client may not have received.
 func (g *sharedGroups) refetchMessage(id uint16, seq uint64) {
-	g.conn.requestRead(messagesStream, kindRefetch, uint64(id), fmt.Appendf(nil, `{"seq":%d}`, seq))
+	g.conn.requestRead(mqttstore.MessagesStream, kindRefetch, uint64(id), fmt.Appendf(nil, `{"seq":%d}`, seq))
 }
 
 // handleRefetch sends the message that refetchMessage has requested.
 func (g *sharedGroups) handleRefetch(id uint16, m *wire.Msg) (over bool) {
 	c, header, d := g.conn, m.Body[:m.Header], g.Deliveries[id]
-	if d == nil || !d.Refetch || readError(header) != nil {
+	if d == nil || !d.Refetch || mqttstore.ReadError(header) != nil {
 		return false // after an error, tick asks again
 	}
 	d.Refetch = false
-	if plain := storedSubject(header, logPrefix); !isStatus(header) && len(plain) > 0 && c.client.MayReceive(plain) {
+	if plain := mqttstore.StoredSubject(header, mqttstore.LogPrefix); !mqttstore.IsStatus(header) && len(plain) > 0 && c.client.MayReceive(plain) {
 		sent, _, over := c.writer.writeMessage(m, plain, new(subscription), &mqttwire.Message{QoS: 2, ID: id, Dup: true})
 		if sent || byte(c.state.Load()) == 0 { // a client that has just disconnected gets it next time
 			return over
@@ -200,9 +111,7 @@ func (g *sharedGroups) handleRefetch(id uint16, m *wire.Msg) (over bool) {
 	// The message was removed, has expired, is too large or is denied. No acknowledgement will come to free its room.
 	delete(g.Deliveries, id)
 	c.session.Changed, c.log.Blocked = true, false
-	c.log.readBatch()
-	c.retained.readReplay()
-	g.pullAll()
+	c.fillWindow()
 	return false
 }
 
@@ -216,7 +125,9 @@ func (g *sharedGroups) tick() {
 			g.conn.acct.notifyConsumers(ackInProgress, d.Ack)
 		}
 	}
-	g.pullAll()
+	for s := range g.conn.subs.all {
+		s.member.tick()
+	}
 }
 
 // notifyConsumers sends one kind of acknowledgement to each subject, without waiting for a confirmation.
@@ -226,49 +137,10 @@ func (a *accountState) notifyConsumers(kind string, subjects ...string) {
 	}
 }
 
-// groupAcks acknowledges QoS 2 messages to the consumers of groups. Each acknowledgement is repeated until it is
-// confirmed, so that no other member gets the message.
-type groupAcks struct {
-	acct *accountState
-	mu   sync.Mutex
-	last uint64
-	open map[uint64]groupAck // by the number in the reply subject
-}
-
-type groupAck struct {
-	to string
-	at time.Time
-}
-
-func (g *groupAcks) sendAcks(subjects ...string) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
+// confirmAcks acknowledges QoS 2 messages to the consumers of groups. Each acknowledgement is repeated until it is
+// confirmed, so that no other member gets the message. After DuplicateWindow, the consumer counts as removed.
+func (a *accountState) confirmAcks(subjects ...string) {
 	for _, to := range subjects {
-		g.last++
-		g.open[g.last] = groupAck{to, time.Now()}
-		g.publishAck(g.last)
-	}
-}
-
-func (g *groupAcks) publishAck(n uint64) {
-	g.acct.client.Request(g.open[n].to, string(g.acct.appendReply(nil, 0, kindGroupAck, n)), nil, []byte(ackDone))
-}
-
-func (g *groupAcks) confirmAck(n uint64) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	delete(g.open, n)
-}
-
-// repeatAcks repeats unconfirmed acknowledgements. After duplicateWindow it assumes that the consumer was removed.
-func (g *groupAcks) repeatAcks() {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	for n, ack := range g.open {
-		if age := time.Since(ack.at); age > duplicateWindow {
-			delete(g.open, n)
-		} else if age > retryInterval {
-			g.publishAck(n)
-		}
+		a.store.Send(&mqttstore.Parcel{Subject: to, Body: []byte(ackDone), Lifetime: mqttstore.DuplicateWindow})
 	}
 }
