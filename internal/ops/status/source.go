@@ -337,7 +337,7 @@ func (s *Source) Subscriptions(name string) iter.Seq[[]monitor.Sub] {
 			listed := func(each func(monitor.Sub) bool) {
 				a.Subs.All(func(sub *sublist.Sub) bool {
 					switch account.Wanting(sub).Sink.(type) {
-					case *client.Client, *account.Service:
+					case *client.Client, *account.Service, broker.Keeper:
 						return each(snapshotSub(a.Name, sub))
 					}
 					return true // it belongs to the server, or to another server: /routez lists those
