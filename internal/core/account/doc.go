@@ -10,4 +10,5 @@
 // counter, or a lock that no message needs. Invariants: an Account exists as long as the server, under one name; a
 // reload changes its rules but never replaces it, so clients stay bound to it. A subscription to an imported subject
 // has a shadow in the table of the exporting account for as long as both the subscription and the import exist.
+// That includes the subscriptions of leaf nodes and hubs.
 package account

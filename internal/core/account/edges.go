@@ -48,7 +48,7 @@ type edgeShadow struct {
 
 // Attach makes the imports of a apply to the interest of a leaf node or hub, until Detach. r must be new, and deliver to
 // sink.
-func (a *Account) Attach(r *sublist.Remote, sink sublist.PeerSink, kind forward.Kind) {
+func Attach(a *Account, r *sublist.Remote, sink sublist.PeerSink, kind forward.Kind) {
 	e := &edge{account: a, kind: kind, remote: r, sink: sink, count: r.Count}
 	r.Count = e
 	a.Leaves.mu.Lock()
@@ -57,10 +57,10 @@ func (a *Account) Attach(r *sublist.Remote, sink sublist.PeerSink, kind forward.
 }
 
 // Detach undoes Attach, once the interest has been removed.
-func (a *Account) Detach(sink sublist.PeerSink) {
-	a.Leaves.mu.Lock()
-	defer a.Leaves.mu.Unlock()
-	delete(a.Leaves.edges, sink)
+func (v *Leaves) Detach(sink sublist.PeerSink) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	delete(v.edges, sink)
 }
 
 // attached returns the connections of the account by their sinks.
@@ -80,7 +80,7 @@ func (e *edge) Change(subj, queue string, delta int32) {
 
 // recastEdges gives the interest of leaf nodes and hubs the shadows that the imports in force require, and removes all
 // others.
-func (a *Account) recastEdges() {
+func recastEdges(a *Account) {
 	if a.Leaves == nil {
 		return
 	}

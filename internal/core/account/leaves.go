@@ -151,8 +151,8 @@ func (a *Account) Await(subj string, delta int32) {
 	}
 }
 
-// EdgeAnswers reports whether a leaf node or hub of this cluster serves a call of the JetStream API.
-func (a *Account) EdgeAnswers(call []byte) bool {
+// EdgeAnswers reports whether a leaf node or hub of this cluster serves a call of a's JetStream API.
+func EdgeAnswers(a *Account, call []byte) bool {
 	serves := func(s *sublist.Sub) bool { return s.Kind.Falls() && strings.HasPrefix(s.Subject(), "$JS.API.") }
 	var found sublist.Result
 	a.Subs.Match(call, &found)

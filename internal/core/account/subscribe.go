@@ -192,7 +192,7 @@ func (a *Account) SetImports(next *Imports) {
 	}
 	a.imports.Store(now)
 	a.recast(now.Streams)
-	a.recastEdges()
+	recastEdges(a)
 }
 
 // imported is what an account currently imports.

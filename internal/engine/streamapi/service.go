@@ -145,7 +145,7 @@ func (s *Service) dispatch(to *jsapi.Address, m *wire.Msg, b *sublist.Batch) boo
 		}
 		return s.holdLeaderless(to, m, b)
 	}
-	if s.Limits() == nil && (s.importsAPI(m.Subject) || s.Account.EdgeAnswers(m.Subject)) {
+	if s.Limits() == nil && (s.importsAPI(m.Subject) || account.EdgeAnswers(s.Account, m.Subject)) {
 		return false
 	}
 	if systemCalls[to.Call] && !s.Account.IsSystem && (to.Call == jsapi.AccountPurge || s.Env.Net != nil) {

@@ -42,6 +42,22 @@ type Config struct {
 	MinVersion  string // the nats-server version that a leaf node has to have, or to be compatible with; "" = any
 }
 
+// auth returns the authenticator for leaf nodes that have connected with or without WebSocket.
+func (cfg *Config) auth(web bool) *authn.Authenticator {
+	if web {
+		return cfg.WebAuth
+	}
+	return cfg.Auth
+}
+
+// home returns the domain that an account's subjects without a domain stand for on this server.
+func (cfg *Config) home(account string) string {
+	if !cfg.Info.JetStream || cfg.DefaultDomains[account] != "" {
+		return anyDomain
+	}
+	return cfg.Info.Domain
+}
+
 // Remote is a hub that this server connects to.
 type Remote struct {
 	URLs        []*url.URL

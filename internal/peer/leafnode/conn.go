@@ -119,7 +119,7 @@ func (n *Nodes) newConn(nc net.Conn, web *conn.WebSocket, remote *Remote) *Conn 
 		Account: func(string) *account.Account { return c.account },
 		Asked:   c.await,
 		Mapped:  c.entrance.mayMap,
-		Narrow:  c.narrow,
+		Narrow:  c.entrance.narrow,
 		Sink:    func(*account.Account) sublist.PeerSink { return &outlet{c} },
 	})
 	if web != nil {

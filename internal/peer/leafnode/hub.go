@@ -157,7 +157,7 @@ func (c *Conn) connected(arg []byte) {
 		return
 	}
 	c.counted = true
-	r, err := ofUser(c.home(), id.RawPermissions, m.DenyPub)
+	r, err := ofUser(c.cfg.home(c.account.Name), id.RawPermissions, m.DenyPub)
 	if err != nil {
 		c.Violation("The leaf node denies what is not a subject: " + err.Error())
 		return
@@ -214,14 +214,6 @@ func (c *Conn) welcome(p *perm.Permissions) *routewire.LeafInfo {
 	return info
 }
 
-// auth returns the authenticator of cfg for the port that the leaf node has connected to.
-func (c *Conn) auth(cfg *Config) *authn.Authenticator {
-	if c.web {
-		return cfg.WebAuth
-	}
-	return cfg.Auth
-}
-
 // login returns the identity of the leaf node, or nil if it is refused.
 func (c *Conn) login(m *routewire.LeafConnect) *authn.Identity {
 	ctx, cancel := context.WithTimeout(c.Ctx, c.cfg.AuthTimeout)
@@ -230,7 +222,7 @@ func (c *Conn) login(m *routewire.LeafConnect) *authn.Identity {
 		Addr: c.Address(), User: m.User, Password: m.Pass, Token: m.Token, Nkey: m.Nkey, Sig: m.Sig, JWT: m.JWT,
 		Nonce: []byte(c.nonce), TLS: c.TLSState(), ConnType: c.connType(),
 	}
-	id, err := c.auth(c.cfg).Authenticate(ctx, c.request)
+	id, err := c.cfg.auth(c.web).Authenticate(ctx, c.request)
 	switch {
 	case errors.Is(err, authn.ErrTimeout):
 		c.Say(slog.LevelError, err.Error())
@@ -273,7 +265,7 @@ func (c *Conn) expired() {
 	cfg := c.nodes.cfg.Load()
 	ctx, cancel := context.WithTimeout(c.Ctx, cfg.AuthTimeout)
 	defer cancel()
-	if _, err := c.auth(cfg).Renew(ctx, c.user, c.request, true); err != nil {
+	if _, err := cfg.auth(c.web).Renew(ctx, c.user, c.request, true); err != nil {
 		c.Say(slog.LevelError, err.Error())
 		c.End(authn.Farewell(err))
 		return
@@ -296,7 +288,7 @@ func (c *Conn) judge() {
 	if id == nil || id.Signed == nil || c.ClosedFor() != sysapi.NotClosed {
 		return
 	}
-	now, err := c.auth(c.nodes.cfg.Load()).Renew(c.Ctx, id, c.request, false)
+	now, err := c.nodes.cfg.Load().auth(c.web).Renew(c.Ctx, id, c.request, false)
 	switch {
 	case err != nil:
 		c.Say(slog.LevelError, err.Error())

@@ -75,8 +75,8 @@ type narrowed struct {
 }
 
 // narrow returns the counter for the interest of the other side.
-func (c *Conn) narrow(count sublist.Counter) sublist.Counter {
-	r := c.rights.Load()
+func (e *entrance) narrow(count sublist.Counter) sublist.Counter {
+	r := e.conn.rights.Load()
 	if r.out == nil || r.answers != nil { // with answers, any subject may be that of a reply
 		return count
 	}

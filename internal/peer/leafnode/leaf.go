@@ -195,7 +195,7 @@ func (c *Conn) heard(arg []byte) {
 		return
 	}
 	c.StopTimer()
-	r, err := ofHub(c.home(), info, c.remote)
+	r, err := ofHub(c.cfg.home(c.account.Name), info, c.remote)
 	if err != nil {
 		c.Violation("The hub's permissions are not valid: " + err.Error())
 		return

@@ -55,13 +55,13 @@ func (r *rights) isCopy(subj []byte) bool {
 	return ok
 }
 
-// otherStorage returns the leaf node that m comes from, if both it and the other side of c have streams, and m may concern
+// otherStorage returns the leaf node that m comes from, if both it and the other side have streams, and m may concern
 // them. A hub without streams passes everything else on, for the servers that have no streams either.
-func (c *Conn) otherStorage(m *wire.Msg, b *sublist.Batch) *peer {
+func (o *outlet) otherStorage(m *wire.Msg, b *sublist.Batch) *peer {
 	if isOrdinary(m.Subject) {
 		return nil
 	}
-	if from, ok := b.Origin.(*outlet); ok && c.storesAlone() && from.conn.storesAlone() {
+	if from, ok := b.Origin.(*outlet); ok && o.conn.storesAlone() && from.conn.storesAlone() {
 		return from.conn.peer.Load()
 	}
 	return nil

@@ -97,7 +97,7 @@ func (o *outlet) append(m *wire.Msg, queues []string, b *sublist.Batch) bool {
 	}
 	r, site := c.rights.Load(), c.site
 	copies := r.isCopy(m.Subject)
-	if from := c.otherStorage(m, b); from != nil {
+	if from := o.otherStorage(m, b); from != nil {
 		if isMQTTState(m.Subject) {
 			return false
 		}

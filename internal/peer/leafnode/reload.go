@@ -55,7 +55,7 @@ func (c *Conn) stillWelcome() bool {
 	cfg := c.nodes.cfg.Load()
 	ctx, cancel := context.WithTimeout(c.Ctx, cfg.AuthTimeout)
 	defer cancel()
-	now, err := c.auth(cfg).Renew(ctx, c.user, c.request, true)
+	now, err := cfg.auth(c.web).Renew(ctx, c.user, c.request, true)
 	switch {
 	case err != nil:
 		c.Say(slog.LevelError, err.Error())

@@ -39,14 +39,6 @@ func (r *rights) separate(cfg *Config, account string, kind forward.Kind, other 
 	}
 }
 
-// home returns the domain that subjects without a domain stand for on this side.
-func (c *Conn) home() string {
-	if !c.cfg.Info.JetStream || c.cfg.DefaultDomains[c.account.Name] != "" {
-		return anyDomain
-	}
-	return c.cfg.Info.Domain
-}
-
 // private reports whether the messages of subj, or all that a subscription to it matches, must stay on their side. If
 // the leaf node has streams, this includes JetStream calls: each side is reached at $JS.<domain>.API. If both sides have
 // streams, it also includes what they store for their MQTT clients.

@@ -81,7 +81,7 @@ func (c *Conn) open(name string) *Account {
 		in.remote.Count = c.Narrow(in.remote.Count)
 	}
 	if c.Kind.Edge() {
-		acc.Attach(in.remote, in.sink, c.Kind)
+		account.Attach(acc, in.remote, in.sink, c.Kind)
 	}
 	in.pub.Kind, in.pub.Origin, in.pub.Link = c.Kind, in.sink, c.pongs
 	c.mu.Lock()
@@ -118,7 +118,7 @@ func (in *Account) removeAll() {
 	in.changed = nil
 	sublist.RemoveAll(slices.Collect(in.All)...)
 	if in.Leaves != nil {
-		in.Detach(in.sink)
+		in.Leaves.Detach(in.sink)
 		for cluster := range in.origins {
 			in.Leaves.Part(cluster)
 		}
@@ -368,7 +368,7 @@ func (c *Conn) origin(in *Account, cluster []byte) *sublist.Remote {
 
 // dropOrigin forgets a cluster of leaf nodes that has no interest left. Leaf nodes without a name have a new one after
 // each restart.
-func (c *Conn) dropOrigin(in *Account, name string) {
+func (in *Account) dropOrigin(c *Conn, name string) {
 	c.mu.Lock()
 	delete(in.origins, name)
 	c.mu.Unlock()
@@ -390,7 +390,7 @@ func (c *Conn) applyInterest() {
 		c.apply(in, in.remote)
 		for name, r := range in.changed {
 			if c.apply(in, r); r.Len() == 0 {
-				c.dropOrigin(in, name)
+				in.dropOrigin(c, name)
 			}
 		}
 		in.changed = nil
