@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"strings"
 
+	"dunlin/internal/ops/tenancy"
 	"dunlin/internal/proto/conflang"
 	"dunlin/internal/proto/subject"
 )
@@ -86,11 +87,11 @@ var exportKeys = schema{title: "exports", keys: []*key{
 func setResponse(_ *reader, x *exportEntry, v *conflang.Value) {
 	switch strings.ToLower(v.Str) {
 	case "stream":
-		x.Response = ResponseStream
+		x.Response = tenancy.ResponseStream
 	case "chunk", "chunked":
-		x.Response = ResponseChunked
+		x.Response = tenancy.ResponseChunked
 	default:
-		x.Response = ResponseSingle
+		x.Response = tenancy.ResponseSingle
 	}
 }
 
@@ -132,6 +133,12 @@ func closeImport(r *reader, ctx, child any, _ conflang.Pos) {
 		i := child.(*importEntry)
 		if i.Service && i.traces {
 			r.fail(i.at, "the import of service %q has allow_trace, which only a stream can have; the export of a service has its own", i.Subject)
+		}
+		if i.Service && i.Prefix != "" {
+			r.note(i.at, "prefix has no effect in the import of service %q; use to", i.Subject)
+		}
+		if !i.Service && i.Share {
+			r.note(i.at, "share has no effect in the import of stream %q", i.Subject)
 		}
 		a.Imports = append(a.Imports, i.Import)
 		r.sharedAt[i.Import] = i.at

@@ -2,12 +2,14 @@ package config
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
 
 	"dunlin/internal/core/perm"
 	"dunlin/internal/engine/authn"
+	"dunlin/internal/ops/tenancy"
 	"dunlin/internal/proto/conflang"
 	"dunlin/internal/proto/subject"
 )
@@ -28,6 +30,7 @@ func (o *Options) Validate() error {
 	v.tenants()
 	v.lameDuck()
 	v.units()
+	v.algorithms()
 	v.operator()
 	v.cluster()
 	v.gateway()
@@ -180,6 +183,15 @@ func (v *validation) streams() {
 	if d := v.o.Streams.Domain; d != "" && (subject.Tokens(d) > 1 || !subject.ValidLiteral(d)) {
 		v.fail("jetstream.domain", "jetstream.domain is %q; expected a word without '.', '*', '>' and blanks", d)
 	}
+	reserved := func(place, domain string) {
+		if slices.Contains([]string{"ACK", "FC", "SNAPSHOT", "EVENT"}, domain) {
+			v.fail(place, "%s is %q, which is reserved for other subjects below $JS; expected another name", place, domain)
+		}
+	}
+	reserved("jetstream.domain", v.o.Streams.Domain)
+	for _, account := range slices.Sorted(maps.Keys(v.o.DefaultDomains)) {
+		reserved("default_js_domain", v.o.DefaultDomains[account])
+	}
 }
 
 func (v *validation) users() {
@@ -257,7 +269,7 @@ func (v *validation) tenants() {
 			v.fail("", "account %q traces %d%% to %q; expected 0 to 100%%, and a subject without wildcards", a.Name, a.TraceSampling, a.TraceDest)
 		}
 	}
-	checkSharing(o.Accounts, func(_ any, format string, args ...any) { v.fail("", format, args...) })
+	tenancy.CheckSharing(o.Accounts, func(_ any, format string, args ...any) { v.fail("", format, args...) })
 	unknown := func(u *authn.User) bool {
 		return u.Account != "" && !known[u.Account] && u.Account != o.SystemAccount
 	}

@@ -21,6 +21,7 @@ import (
 	"dunlin/internal/engine/ocsp"
 	"dunlin/internal/engine/resolver"
 	"dunlin/internal/ops/config"
+	"dunlin/internal/ops/tenancy"
 	"dunlin/internal/peer/leafnode"
 	"dunlin/internal/proto/sysapi"
 )
@@ -39,7 +40,7 @@ type Host interface {
 
 // Update is an account as its JWT describes it.
 type Update struct {
-	*config.Signed
+	*tenancy.Signed
 	Title string
 	New   bool // the account was not in force before
 }
@@ -61,13 +62,13 @@ type Mode struct {
 	Directory *directory.Directory
 
 	mu     sync.RWMutex
-	byID   map[string]*config.Signed // the accounts in force
-	timers map[string]*time.Timer    // fire when the activation token of an import expires
+	byID   map[string]*tenancy.Signed // the accounts in force
+	timers map[string]*time.Timer     // fire when the activation token of an import expires
 }
 
 // New prepares operator mode. No account is loaded yet.
 func New(opts *config.Options, cfg Config) (*Mode, error) {
-	m := &Mode{Config: cfg, byID: make(map[string]*config.Signed), timers: make(map[string]*time.Timer)}
+	m := &Mode{Config: cfg, byID: make(map[string]*tenancy.Signed), timers: make(map[string]*time.Timer)}
 	c, err := m.directoryConfig(opts)
 	if err != nil {
 		return nil, err
@@ -77,7 +78,7 @@ func New(opts *config.Options, cfg Config) (*Mode, error) {
 }
 
 // Account returns the settings of an account that is in force, or nil.
-func (m *Mode) Account(id string) *config.Signed {
+func (m *Mode) Account(id string) *tenancy.Signed {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	return m.byID[id]
@@ -86,7 +87,7 @@ func (m *Mode) Account(id string) *config.Signed {
 func (m *Mode) directoryConfig(opts *config.Options) (c directory.Config, err error) {
 	o := &opts.Operator
 	c.Timeout = o.Resolver.Timeout
-	if c.Trust, err = claims.NewTrust(o.JWTs, o.Keys); err != nil {
+	if c.Trust, err = opts.Trust(); err != nil {
 		return c, err
 	}
 	if len(o.Pinned) > 0 {
@@ -158,7 +159,7 @@ const cacheMax = 1000
 func (m *Mode) Start(opts *config.Options) error {
 	m.Group.Go("drop unused accounts", func(ctx context.Context) { m.Directory.Sweep(ctx, m.InUse) })
 	m.Group.Go("retry accounts of other servers", func(ctx context.Context) { m.Directory.Retry(ctx, m.peersWant) })
-	m.Group.Go("verify accounts", func(ctx context.Context) { m.verifyPreload(ctx, &opts.Operator) })
+	m.Group.Go("verify accounts", func(ctx context.Context) { m.verifyPreload(ctx, opts) })
 	if opts.Operator.Resolver.Type == config.ResolverNone || opts.SystemAccount == "" || opts.SystemAccount == account.System {
 		return nil
 	}
@@ -183,12 +184,12 @@ func (m *Mode) InUse(id string) bool {
 }
 
 // verifyPreload logs the configured JWTs that are invalid, before a user fails to log in with one.
-func (m *Mode) verifyPreload(ctx context.Context, o *config.Operator) {
-	trust, err := claims.NewTrust(o.JWTs, o.Keys)
+func (m *Mode) verifyPreload(ctx context.Context, opts *config.Options) {
+	trust, err := opts.Trust()
 	if err != nil { // cannot happen: the options have been validated
 		return
 	}
-	for id, text := range o.Preload {
+	for id, text := range opts.Operator.Preload {
 		if ctx.Err() != nil {
 			return
 		}
@@ -264,7 +265,7 @@ func (m *Mode) Apply(ids []string) {
 			m.Host.Withdraw(id)
 			continue
 		}
-		a := config.ReadSigned(c, m.Directory.Describe, now)
+		a := tenancy.ReadSigned(c, m.Directory.Describe, now)
 		for _, why := range a.Refused {
 			m.Log.Warn(fmt.Sprintf("Account %s (%q): %s", id, c.Name, why))
 		}
@@ -279,7 +280,7 @@ func (m *Mode) Changed(ids []string) { m.Host.Changed(ids) }
 
 // record records that a is in force, or with nil that the account is withdrawn. The account is applied again when the
 // token of one of its imports expires.
-func (m *Mode) record(id string, a *config.Signed) {
+func (m *Mode) record(id string, a *tenancy.Signed) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if t := m.timers[id]; t != nil {
