@@ -19,7 +19,7 @@ const postponeFor = int64(250 * time.Millisecond)
 // Dispatch is the part of a consumer that runs on its leader: the clients that wait for messages, and the messages in
 // flight.
 type Dispatch struct {
-	stream    *jsapi.StreamConfig // changes in place
+	stream    *jsapi.StreamConfig
 	config    *jsapi.ConsumerConfig
 	filters   []string
 	inherited bool // there was another leader before: clients may acknowledge messages that are unknown here
@@ -88,6 +88,9 @@ func NewDispatch(stream *jsapi.StreamConfig, c *jsapi.ConsumerConfig, s *State, 
 	d.inherited = true
 	return d
 }
+
+// SetStream gives d the new settings of its stream.
+func SetStream(d *Dispatch, stream *jsapi.StreamConfig) { d.stream = stream }
 
 func (d *Dispatch) configure(c *jsapi.ConsumerConfig) {
 	before := d.config

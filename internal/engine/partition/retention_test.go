@@ -3,6 +3,7 @@ package partition_test
 import (
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"dunlin/internal/base/disk"
 	"dunlin/internal/testkit/streamtest"
@@ -29,4 +30,36 @@ func TestInterestAppliesToRunningConsumers(t *testing.T) {
 			})
 		})
 	}
+}
+
+// TestUpdatesReachConsumersAfterIdling: a stream that has closed its files keeps its consumers. They follow later updates.
+func TestUpdatesReachConsumersAfterIdling(t *testing.T) {
+	idle := func(t *testing.T, config string) *streamtest.Server {
+		w := streamtest.Start(t, disk.NewMem())
+		w.API("STREAM.CREATE.S", `{"name":"S","subjects":["s"]}`, nil)
+		w.API("CONSUMER.CREATE.S.c", `{"stream_name":"S","config":{"durable_name":"c",`+config+`}}`, nil)
+		time.Sleep(5 * time.Minute)
+		return w
+	}
+	t.Run("retention", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			w := idle(t, `"ack_policy":"none"`)
+			defer w.Stop()
+			w.API("STREAM.UPDATE.S", `{"name":"S","subjects":["s"],"retention":"interest"}`, nil)
+			w.Call("s", "x")
+			w.Pull(1)
+			w.AwaitMessages("S", 0)
+		})
+	})
+	t.Run("dead letters", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			w := idle(t, `"ack_policy":"explicit","ack_wait":1000000000,"max_deliver":1`)
+			defer w.Stop()
+			w.API("STREAM.CREATE.DEAD", `{"name":"DEAD","subjects":["dead","dead.>"]}`, nil)
+			w.API("STREAM.UPDATE.S", `{"name":"S","subjects":["s"],"metadata":{"dunlin.dead_letter":"dead"}}`, nil)
+			w.Call("s", "x")
+			w.Pull(1)
+			w.AwaitMessages("DEAD", 1)
+		})
+	})
 }

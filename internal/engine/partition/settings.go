@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"dunlin/internal/base/task"
+	"dunlin/internal/core/consumer"
 	"dunlin/internal/core/meta"
 	"dunlin/internal/core/stream"
 	"dunlin/internal/engine/journal"
@@ -121,8 +122,8 @@ func (l *leader) configure(kind journal.Kind, wanted func() *meta.Assignment, th
 	}
 	retained := l.replica.Machine.Config().Retains()
 	return l.proposeAs(kind, command, func(r stream.Result) {
-		if r.Err == nil && !retained && config.Retention == jsapi.RetainInterest {
-			releaseDelivered(l)
+		if r.Err == nil {
+			updateConsumers(l, retained)
 		}
 		if more && r.Err == nil {
 			err := l.configure(kind, wanted, then)
@@ -133,6 +134,18 @@ func (l *leader) configure(kind journal.Kind, wanted func() *meta.Assignment, th
 		}
 		then(r)
 	})
+}
+
+// updateConsumers gives the running consumers the settings that were just applied. They may still refer to those of an
+// earlier state machine, which is replaced when the stream has been idle. retained is what Retains returned before.
+func updateConsumers(l *leader, retained bool) {
+	config := l.replica.Machine.Config()
+	for _, c := range l.consumers() {
+		consumer.SetStream(c.dispatch, config)
+	}
+	if !retained && config.Retention == jsapi.RetainInterest {
+		releaseDelivered(l)
+	}
 }
 
 // releaseDelivered follows a change to interest retention, which only removed what the log knew to be delivered. It
