@@ -92,6 +92,9 @@ func NewDispatch(stream *jsapi.StreamConfig, c *jsapi.ConsumerConfig, s *State, 
 // SetStream gives d the new settings of its stream.
 func SetStream(d *Dispatch, stream *jsapi.StreamConfig) { d.stream = stream }
 
+// SetAckPrefix tells d how the reply subjects of its messages begin, which counts towards limits in bytes.
+func SetAckPrefix(d *Dispatch, prefix string) { d.prefix = uint16(len(prefix)) }
+
 func (d *Dispatch) configure(c *jsapi.ConsumerConfig) {
 	before := d.config
 	d.config, d.filters = c, c.Filters()

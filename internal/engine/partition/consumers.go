@@ -68,8 +68,8 @@ func (l *leader) visible() []*Consumer {
 func (l *leader) startConsumer(now int64, of *replica.Consumer) {
 	config := l.replica.Machine.Config()
 	c := &Consumer{Consumer: of, p: l.p, leader: l}
-	c.setAckPrefix()
 	c.dispatch = consumer.NewDispatch(config, of.Saved.Config, &of.State, l.replica.Store, now)
+	c.setAckPrefix()
 	of.Led = c
 	c.watchInterest()
 	c.bind(now)
@@ -80,6 +80,7 @@ func (l *leader) startConsumer(now int64, of *replica.Consumer) {
 // setAckPrefix sets the subjects at which clients acknowledge messages.
 func (c *Consumer) setAckPrefix() {
 	c.prefix = jsapi.Scoped(jsapi.AckPrefix(c.p.Name, c.Name), c.p.Tenant.replyScope())
+	consumer.SetAckPrefix(c.dispatch, c.prefix)
 }
 
 // end stops delivering. Clients that are waiting for messages receive the reason.
