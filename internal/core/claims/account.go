@@ -15,8 +15,9 @@ type Account struct {
 	// Permissions apply to users without their own; nil if there are none.
 	Permissions *perm.Permissions
 	set         *perm.Set
-	strict      bool // only signing keys may sign users
-	refuseV1    bool // see Trust.RefuseV1
+	trust       *Trust // which accepted it
+	strict      bool   // only signing keys may sign users
+	refuseV1    bool   // see Trust.RefuseV1
 }
 
 // Provisional reports whether the account has no JWT yet; see Trust.Provisional.

@@ -89,7 +89,7 @@ func (t *Trust) Account(text string) (*Account, error) {
 	if err := invalid(c); err != nil {
 		return nil, fmt.Errorf("the JWT of account %s (%q) is invalid: %w", c.Subject, c.Name, err)
 	}
-	a := &Account{AccountClaims: c, Text: text, strict: strict, refuseV1: t.RefuseV1, Permissions: permissions(&c.DefaultPermissions)}
+	a := &Account{AccountClaims: c, Text: text, trust: t, strict: strict, refuseV1: t.RefuseV1, Permissions: permissions(&c.DefaultPermissions)}
 	if a.set, err = perm.Compile(a.Permissions); err != nil {
 		return nil, fmt.Errorf("the default permissions of account %s (%q) cannot be used: %w", c.Subject, c.Name, err)
 	}
@@ -99,11 +99,14 @@ func (t *Trust) Account(text string) (*Account, error) {
 // Provisional returns an account whose JWT is not known yet. It has no limits and no signing keys, so only users that
 // its own key has signed can log in, and none if an operator requires signing keys.
 func (t *Trust) Provisional(id string) *Account {
-	return &Account{AccountClaims: jwt.NewAccountClaims(id), refuseV1: t.RefuseV1, strict: slices.Contains(slices.Collect(maps.Values(t.issuers)), true)}
+	return &Account{AccountClaims: jwt.NewAccountClaims(id), trust: t, refuseV1: t.RefuseV1, strict: slices.Contains(slices.Collect(maps.Values(t.issuers)), true)}
 }
 
-// Recheck returns a, which was accepted under an earlier configuration, as it is to be used under this one.
+// Recheck returns a, which may have been accepted under an earlier configuration, as it is to be used under this one.
 func (t *Trust) Recheck(a *Account) (*Account, error) {
+	if a.trust == t {
+		return a, nil
+	}
 	if a.Provisional() {
 		return t.Provisional(a.Subject), nil
 	}

@@ -24,7 +24,7 @@ func (d *Directory) change(fresh []*claims.Account, gone []string, anyway bool) 
 
 // put is change for a caller that holds changing.
 func (d *Directory) put(fresh []*claims.Account, gone []string, anyway bool) {
-	affected, before := d.describe(fresh, gone, anyway)
+	affected, before := d.describe(d.trustedChanges(fresh), gone, anyway)
 	if len(affected) == 0 {
 		return
 	}
@@ -32,6 +32,24 @@ func (d *Directory) put(fresh []*claims.Account, gone []string, anyway bool) {
 	if before {
 		d.host.Changed(affected)
 	}
+}
+
+// trustedChanges returns the accounts that differ from those in force, and that are still trusted: there may have been
+// a reload since they were fetched. The caller holds changing.
+func (d *Directory) trustedChanges(fresh []*claims.Account) (list []*claims.Account) {
+	trust := d.current().Trust
+	for _, a := range fresh {
+		if old := d.Current(a.Subject); old != nil && old.Text == a.Text {
+			continue
+		}
+		a, err := trust.Recheck(a)
+		if err != nil {
+			d.log.Warn(fmt.Sprintf("The JWT of an account is not used, because the configuration has just changed: %v", err))
+			continue
+		}
+		list = append(list, a)
+	}
+	return list
 }
 
 // apply puts accounts in force according to describe. The caller holds changing.

@@ -265,3 +265,40 @@ func TestReloadOfOlder(t *testing.T) {
 		}
 	})
 }
+
+// TestLoadDuringReload: an account that is being fetched while its signer loses the trust does not come into force.
+func TestLoadDuringReload(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		id := w.account()
+		w.wait = 100 * time.Millisecond
+		var login sync.WaitGroup
+		login.Go(func() {
+			if _, err := w.Find(t.Context(), id); err == nil {
+				t.Error("the login finds the account")
+			}
+		})
+		synctest.Wait()
+		c := w.current()
+		c.Trust = newWorld(t).current().Trust
+		w.Configure(t.Context(), c)
+		login.Wait()
+		if w.Current(id) != nil {
+			t.Error("the account is in force")
+		}
+	})
+}
+
+// TestPushOfTheSame: tools push all accounts each time. Those that have not changed are left alone.
+func TestPushOfTheSame(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		id := w.account()
+		if _, err := w.Find(t.Context(), id); err != nil {
+			t.Fatal(err)
+		}
+		if out, _ := w.Push(id, w.texts[id]); out.Err != nil || len(w.changed) > 0 {
+			t.Errorf("the push returns %v, and the clients of %q are checked again", out.Err, w.changed)
+		}
+	})
+}
