@@ -302,3 +302,18 @@ func TestPushOfTheSame(t *testing.T) {
 		}
 	})
 }
+
+// TestPushWithAccountHashes: what is valid in a preloaded JWT is valid in a pushed one.
+func TestPushWithAccountHashes(t *testing.T) {
+	w := newWorld(t)
+	id := w.account()
+	c := jwt.NewAccountClaims(id)
+	c.Mappings = jwt.Mapping{"in.{{account-hash()}}": {{Subject: "out.{{account-hash()}}"}}}
+	text, err := c.Encode(w.operator)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if out, _ := w.Push(id, text); out.Err != nil {
+		t.Error(out.Err)
+	}
+}

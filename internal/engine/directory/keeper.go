@@ -88,6 +88,7 @@ func checkMappings(a *claims.Account) error {
 		for _, m := range to {
 			r.Destinations = append(r.Destinations, mapping.Destination{Subject: string(m.Subject), Weight: m.GetWeight(), Cluster: m.Cluster})
 		}
+		mapping.Accounts{Own: a.Subject}.ResolveRule(&r)
 		rules = append(rules, r)
 	}
 	if len(rules) == 0 {
