@@ -83,3 +83,27 @@ func TestCallsInACluster(t *testing.T) {
 		t.Errorf("%d calls were counted, want the first request for the number, and the creation", more)
 	}
 }
+
+// TestImportOfEverythingIsNoWayIn: what an account does with its own streams has no effect on those of an account that
+// imports all its messages.
+func TestImportOfEverythingIsNoWayIn(t *testing.T) {
+	t.Parallel()
+	s := testkit.StartFromConfig(t, "all", testkit.JetStreamBlock(t)+`
+		accounts {
+			A { jetstream: enabled, users: [{user: a, password: a}], exports: [{stream: ">"}] }
+			B { jetstream: enabled, users: [{user: b, password: b}], imports: [{stream: {account: A, subject: ">"}}] }
+		}`)
+	ctx, a, b := t.Context(), testkit.ConnectAs(t, s, "a"), testkit.JetStream(t, s, nats.UserInfo("b", "b"))
+	jobs := testkit.Must[jetstream.Stream](t)(b.CreateStream(ctx, jetstream.StreamConfig{Name: "S", Retention: jetstream.WorkQueuePolicy}))
+	c := testkit.Must[jetstream.Consumer](t)(jobs.CreateConsumer(ctx, jetstream.ConsumerConfig{Durable: "c"}))
+	testkit.Publish(t, a, "S", "imported")
+	job := testkit.Must[jetstream.Msg](t)(c.Next())
+
+	testkit.Publish(t, a, job.Reply(), "+ACK")
+	for _, call := range []string{"PURGE", "DELETE"} {
+		testkit.Must[*nats.Msg](t)(a.Request("$JS.API.STREAM."+call+".S", nil, testkit.Patience))
+	}
+	if info, err := c.Info(ctx); err != nil || info.NumAckPending != 1 {
+		t.Errorf("the importing account's consumer: %+v, %v", info, err)
+	}
+}

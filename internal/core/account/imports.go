@@ -148,14 +148,18 @@ func Wanting(s *sublist.Sub) *sublist.Sub {
 	}
 }
 
+// mayFeed reports whether a subscription may get messages through the import. The exporting account's API calls must
+// never be executed in the importing one. Its acknowledgements only count there if the import asks for them by name:
+// under another name, they were not checked as control messages, and with ">" they are meant for its own consumers.
+func (im *StreamImport) mayFeed(subj string) bool {
+	return !perm.IsControl([]byte(subj)) || !perm.IsCall([]byte(subj)) && im.unchanged() && perm.IsControl([]byte(im.here))
+}
+
 // newShadow subscribes to the part of im that s matches. It returns nil if there is none.
 func newShadow(s *sublist.Sub, im *StreamImport) *shadow {
 	both, ok := subject.Intersect(s.Subject(), im.here)
-	if !ok {
+	if !ok || !im.mayFeed(s.Subject()) {
 		return nil
-	}
-	if !im.unchanged() && perm.IsControl([]byte(s.Subject())) {
-		return nil // under their old name, the messages were not checked as control messages
 	}
 	d := &shadow{whose: s}
 	d.now.Store(im)
