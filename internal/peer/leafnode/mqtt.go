@@ -26,16 +26,28 @@ const (
 	mqttReply   = "$MQTT.reply."   // responses to requests of MQTT clients
 	mqttInbox   = "$MQTT.to."      // responses to a server, which may have called the API of another domain
 	mqttTake    = "$MQTT.take."    // requests to give up the session of a connected client
-	mqttAck     = "$JS.ACK.$MQTT_"
+	mqttStream  = "$MQTT_"         // begins the names of its streams
 )
 
 // isMQTTState reports whether subj belongs to the MQTT storage of one side.
 func isMQTTState(subj []byte) bool {
 	if !bytes.HasPrefix(subj, []byte(mqttPrefix)) {
-		return bytes.HasPrefix(subj, []byte(mqttAck))
+		return isMQTTAck(subj)
 	}
 	_, copied := cutTopic(subj)
 	return !copied && !bytes.HasPrefix(subj, []byte(mqttReply)) && !bytes.HasPrefix(subj, []byte(mqttInbox))
+}
+
+// isMQTTAck reports whether subj is for the acknowledgements of an MQTT stream, with or without a domain and an account
+// before its name. It may have wildcards.
+func isMQTTAck(subj []byte) bool {
+	short, ok := bytes.CutPrefix(subj, []byte("$JS.ACK."))
+	if !ok {
+		return false
+	}
+	_, long, _ := bytes.Cut(short, []byte("."))
+	_, long, _ = bytes.Cut(long, []byte("."))
+	return bytes.HasPrefix(short, []byte(mqttStream)) || bytes.HasPrefix(long, []byte(mqttStream))
 }
 
 // cutTopic returns the subject of the topic, if subj is where a message or a retained message is stored.
