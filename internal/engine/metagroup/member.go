@@ -142,14 +142,14 @@ func (m *Member) Lookup(account, name string) *meta.Assignment {
 	return nil
 }
 
-// InCluster reports whether this server's cluster has a stream.
-func (m *Member) InCluster(account, name string) bool {
-	g := m.Group()
-	if g == nil {
-		return false
+// ClusterOf returns the cluster that has a stream, if any does.
+func (m *Member) ClusterOf(account, name string) (cluster string, ok bool) {
+	if g := m.Group(); g != nil {
+		if a := g.Lookup(account, name); a != nil {
+			return g.ClusterOf(a), true
+		}
 	}
-	a := g.Lookup(account, name)
-	return a != nil && g.ClusterOf(a) == m.net.ClusterName()
+	return "", false
 }
 
 // LatestRevision is the revision of a stream's settings that the meta group has committed; 0 if it does not answer.

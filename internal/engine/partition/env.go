@@ -57,8 +57,8 @@ type Metadata interface {
 	Upgraded() bool
 	// LatestRevision is the revision of a stream's settings that the servers have agreed on; 0 if they do not answer.
 	LatestRevision(ctx context.Context, id journal.ID) uint64
-	// InCluster reports whether this server's cluster has a stream.
-	InCluster(account, name string) bool
+	// ClusterOf returns the cluster that has a stream, if any does.
+	ClusterOf(account, name string) (cluster string, ok bool)
 }
 
 // Env is what all partitions of a server share, and the index of those that are open.

@@ -370,7 +370,7 @@ func (lp *loop) schedule() {
 		sooner(l.reportAt)
 		for _, from := range l.sources {
 			sooner(from.Due())
-			if from.Mirror() {
+			if from.Mirror() && l.mirrorGets.subs == nil { // its origin may leave, and then sends nothing that wakes the loop
 				sooner(l.mirrorGets.checkAt)
 			}
 		}

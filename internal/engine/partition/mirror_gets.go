@@ -36,9 +36,13 @@ func (g *mirrorGets) tend(now int64, l *leader, from *sourcing.Source) {
 		g.unsubscribe(p)
 		return
 	}
-	if origin := config.Mirror.Name; p.Tenant.Partition([]byte(origin)) != nil || p.env.metadata.InCluster(p.Tenant.Account.Name, origin) {
+	origin := config.Mirror.Name
+	cluster, listed := p.env.metadata.ClusterOf(p.Tenant.Account.Name, origin)
+	switch {
+	case p.Tenant.Partition([]byte(origin)) != nil, listed && cluster == p.env.Net.ClusterName():
 		g.unsubscribe(p)
-	} else if g.subs == nil {
+	case listed && !from.CaughtUp() && !from.Failing(): // a new leader cannot tell how much is missing, and the origin answers
+	case g.subs == nil:
 		g.subs = p.directGets.subscribe(origin)
 		p.Tenant.Account.Tell(false)
 	}

@@ -127,6 +127,9 @@ func (s *Source) Mirror() bool { return s.mirror }
 // CaughtUp reports whether the target has, at some time, had all messages of the other stream.
 func (s *Source) CaughtUp() bool { return s.reached && s.to.Copied(s.key).Seq >= s.goal }
 
+// Failing reports whether the last attempt to copy has failed.
+func (s *Source) Failing() bool { return s.err != nil }
+
 // setLag records how many messages follow the last one that was received.
 func (s *Source) setLag(lag uint64) {
 	if s.lag = lag; lag == 0 && !s.reached {
