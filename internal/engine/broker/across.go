@@ -19,6 +19,12 @@ type Requestor interface {
 	RequestInfo(dst []byte, much Detail, service string) []byte
 }
 
+// ImportObserver learns where service imports take a message.
+type ImportObserver interface {
+	// Imported is called for each account in which the message is published. subj is valid during the call.
+	Imported(acc *account.Account, subj []byte)
+}
+
 // Detail is how much a service learns about the requesting client.
 type Detail uint8
 
@@ -107,7 +113,7 @@ func (p *Publisher) into(acc *account.Account) *crossing {
 		p.across = append(p.across, &crossing{pub: pub})
 	}
 	c := p.across[at]
-	c.pub.Now, c.pub.Waits = p.Now, p.Waits
+	c.pub.Now, c.pub.Waits, c.pub.Observer = p.Now, p.Waits, p.Observer
 	return c
 }
 
@@ -241,6 +247,9 @@ func (p *Publisher) goOn(c *crossing, header, payload []byte, traced bool) int {
 	}
 	if other.asked && !other.Check(&m, m.Subject) {
 		return 0
+	}
+	if other.asked && p.Observer != nil {
+		p.Observer.Imported(other.account, m.Subject)
 	}
 	hit := other.Lookup(m.Subject)
 	if p.to != nil {

@@ -17,6 +17,8 @@ type Publisher struct {
 	// MayControl lets the next messages reach control subjects. It is set for messages whose sender's permissions have
 	// been checked, and for the server's own requests.
 	MayControl bool
+	// Observer, if not nil, learns where service imports take the next messages.
+	Observer ImportObserver
 
 	account *account.Account
 	cache   sublist.Cache

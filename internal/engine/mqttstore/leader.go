@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"dunlin/internal/base/task"
+	"dunlin/internal/core/account"
 	"dunlin/internal/core/sublist"
 )
 
@@ -58,6 +59,11 @@ func (in *Inlet) MustWait() bool {
 func (in *Inlet) isOpen() bool {
 	own := in.store.ownsStreams.Load()
 	return in.store.account.Subs.Below(in.prefix, func(sub *sublist.Sub) bool { return !own || !sub.Kind.Edge() })
+}
+
+// HasLog reports whether a stream stores the QoS 1 and 2 messages of an account.
+func HasLog(acc *account.Account) bool {
+	return acc.Subs.Below([]byte(LogPrefix[:len(LogPrefix)-1]), func(*sublist.Sub) bool { return true })
 }
 
 // HasLeader reports whether a message that is sent now can expect a response.

@@ -20,9 +20,9 @@ const (
 type Parcel struct {
 	Subject      string
 	Header, Body []byte
-	Lifetime     time.Duration // after which it is given up
-	Obsolete     func() bool   // reports whether to give it up earlier; may be nil
-	Answered     func()        // is called for each response, even a refusal; may be nil
+	Lifetime     time.Duration        // after which it is given up
+	Obsolete     func() bool          // reports whether to give it up earlier; may be nil
+	Answered     func(confirmed bool) // is called for each response, even a refusal; may be nil
 
 	sent time.Time // for the first time
 }
@@ -61,11 +61,13 @@ func (s *Store) confirmParcel(n uint64, m *wire.Msg) {
 	if p == nil {
 		return
 	}
-	if body := m.Body[m.Header:]; !IsStatus(m.Body[:m.Header]) && (len(body) == 0 || !StoreFailed(body)) {
+	body := m.Body[m.Header:]
+	confirmed := !IsStatus(m.Body[:m.Header]) && (len(body) == 0 || !StoreFailed(body))
+	if confirmed {
 		s.forgetParcel(n)
 	}
 	if p.Answered != nil {
-		p.Answered()
+		p.Answered(confirmed)
 	}
 }
 

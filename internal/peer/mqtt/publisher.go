@@ -44,6 +44,7 @@ type publisher struct {
 	subj       []byte            // of the previous message; points into scratch
 	replies    *sublist.Sub      // for replies to requests with correlation data
 	responses  responseGrant
+	imports    imports     // of the latest message with QoS 1 or 2
 	waiting    atomic.Bool // for the leader of a stream; any goroutine may ask
 	received   [3]uint32   // messages in this batch, by QoS
 }
@@ -207,7 +208,7 @@ func (p *publisher) appendCorrelation(dst []byte, m *mqttwire.Message) []byte {
 // msgID is not nil, the log uses it to detect duplicates.
 func (p *publisher) publishAndStore(m *mqttwire.Message, ack mqttwire.Type, kind byte, msgID []byte) error {
 	c := p.conn
-	subj, allowed, err := p.publishMessage(m)
+	subj, allowed, err := p.publishObserved(m)
 	if err != nil && ack != mqttwire.Pubcomp {
 		return err
 	}
@@ -215,7 +216,7 @@ func (p *publisher) publishAndStore(m *mqttwire.Message, ack mqttwire.Type, kind
 		c.logError("MQTT client %q: a message that it has released is dropped: %v", err)
 	}
 	retain, wanted := len(subj) > 0 && m.Retain, len(subj) > 0 && p.needsLog(subj)
-	stores, code := 0, byte(mqttwire.CodeSuccess)
+	stores, code := len(p.imports), byte(mqttwire.CodeSuccess)
 	if retain {
 		stores++
 	}
@@ -239,6 +240,11 @@ func (p *publisher) publishAndStore(m *mqttwire.Message, ack mqttwire.Type, kind
 	}
 	if wanted {
 		p.forwardToStream(mqttstore.LogPrefix, subj, kind, uint64(m.ID), p.logHeader(m, msgID), m.Payload)
+	}
+	if len(p.imports) > 0 {
+		id := m.ID
+		c.client.Publisher().FlushAll() // the other account may have to be prepared first
+		c.storeImported(p.imports, m, msgID, func() { c.acker.resolveImported(ack, id) })
 	}
 	return nil
 }

@@ -55,10 +55,10 @@ func (c *conn) publishWill(w *mqttwire.Message) error {
 	if err := checkSize(w, c.client.MaxPayload()); err != nil { // the limit may have been lowered
 		return err
 	}
-	subj, _, err := c.publisher.publishMessage(w)
+	subj, _, err := c.publisher.publishObserved(w)
 	if len(subj) > 0 && c.acct != nil {
 		subj = bytes.Clone(subj) // the next lookup may overwrite it
-		c.storeWill(c.client.Publisher(), w, subj, w.QoS > 0 && c.publisher.needsLog(subj))
+		c.storeWill(c.client.Publisher(), w, subj, w.QoS > 0 && c.publisher.needsLog(subj), c.publisher.imports)
 	}
 	return err
 }
@@ -70,17 +70,18 @@ const (
 
 // storeWill sends a published will to the streams, and waits for them. The client's next connection waits too, so what
 // it publishes, such as "online", follows the will. An unconfirmed will is repeated until the client is back.
-func (c *conn) storeWill(pub *broker.Publisher, w *mqttwire.Message, subj []byte, logged bool) {
+func (c *conn) storeWill(pub *broker.Publisher, w *mqttwire.Message, subj []byte, logged bool, imported imports) {
 	a, waits := c.acct, 0
 	answered := make(chan struct{}, 2)
 	ctx, cancel := context.WithTimeout(context.Background(), willWait)
 	defer cancel()
 	send := func(prefix string, header []byte, done func()) {
 		p := &mqttstore.Parcel{Subject: prefix + string(subj), Header: header, Body: w.Payload, Lifetime: willLifetime, Obsolete: c.isBack}
-		p.Answered = sync.OnceFunc(func() {
+		once := sync.OnceFunc(func() {
 			done()
 			answered <- struct{}{}
 		})
+		p.Answered = func(bool) { once() }
 		var m wire.Msg
 		m.Compose(nil, []byte(p.Subject), a.store.Track(p), header, w.Payload)
 		m.Copied = true
@@ -97,6 +98,9 @@ func (c *conn) storeWill(pub *broker.Publisher, w *mqttwire.Message, subj []byte
 		send(mqttstore.LogPrefix, c.publisher.logHeader(w, fmt.Appendf(nil, "will-%s-%s", a.service.server, c.cid)), func() {})
 	}
 	pub.FlushAll()
+	if w.QoS > 0 {
+		c.storeImported(imported, w, nil, func() {})
+	}
 	for range waits {
 		_ = wait(ctx, answered) // after a timeout, the cleaner repeats the will
 	}
@@ -162,7 +166,10 @@ func (c *conn) publishDelayed(w *mqttwire.Message) error {
 		return errWillDenied
 	}
 	subj = bytes.Clone(m.Subject)
+	var imported imports
+	pub.Observer = &imported
 	pub.Publish(&m, pub.Lookup(m.Subject), false)
-	c.storeWill(pub, w, subj, w.QoS > 0)
+	pub.Observer = nil
+	c.storeWill(pub, w, subj, w.QoS > 0, imported)
 	return nil
 }
