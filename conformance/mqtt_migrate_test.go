@@ -10,6 +10,20 @@ import (
 	"github.com/eclipse/paho.mqtt.golang/packets"
 )
 
+func subscribeQoS1(t *testing.T, conn net.Conn, filters ...string) {
+	t.Helper()
+	p := packets.NewControlPacket(packets.Subscribe).(*packets.SubscribePacket)
+	p.MessageID, p.Topics, p.Qoss = 1, filters, bytes.Repeat([]byte{1}, len(filters))
+	exchange[*packets.SubackPacket](t, conn, p)
+}
+
+// publishPacket returns a PUBLISH whose packet ID is its QoS.
+func publishPacket(topic, payload string, qos byte, retain bool) *packets.PublishPacket {
+	p := packets.NewControlPacket(packets.Publish).(*packets.PublishPacket)
+	p.MessageID, p.TopicName, p.Payload, p.Qos, p.Retain = uint16(qos), topic, []byte(payload), qos, retain
+	return p
+}
+
 // TestMQTTMigration: devices that move from nats-server find their sessions, waiting messages, unreleased messages and
 // retained messages.
 func TestMQTTMigration(t *testing.T) {
@@ -23,16 +37,6 @@ func TestMQTTMigration(t *testing.T) {
 	theirs, ours := serveBy(t, have(t, reference), config("old")), serve(t, config("new"))
 	connect := func(s *served, id string) (net.Conn, bool) {
 		return connectMQTT(t, s, &packets.ConnectPacket{ClientIdentifier: id})
-	}
-	subscribe := func(conn net.Conn, filters ...string) {
-		p := packets.NewControlPacket(packets.Subscribe).(*packets.SubscribePacket)
-		p.MessageID, p.Topics, p.Qoss = 1, filters, bytes.Repeat([]byte{1}, len(filters))
-		exchange[*packets.SubackPacket](t, conn, p)
-	}
-	message := func(topic, payload string, qos byte, retain bool) *packets.PublishPacket {
-		p := packets.NewControlPacket(packets.Publish).(*packets.PublishPacket)
-		p.MessageID, p.TopicName, p.Payload, p.Qos, p.Retain = uint16(qos), topic, []byte(payload), qos, retain
-		return p
 	}
 	take := func(conn net.Conn, want string) {
 		t.Helper()
@@ -52,20 +56,20 @@ func TestMQTTMigration(t *testing.T) {
 	}
 
 	lamp, _ := connect(theirs, "lamp")
-	subscribe(lamp, "home/#", "+/v1.2")
+	subscribeQoS1(t, lamp, "home/#", "+/v1.2")
 	slow, _ := connect(theirs, "slow") // it keeps the messages in the stream that the lamp has finished
-	subscribe(slow, "#")
+	subscribeQoS1(t, slow, "#")
 	must(t, slow.Close())
 	sensor, _ := connect(theirs, "sensor")
-	exchange[*packets.PubackPacket](t, sensor, message("home/a", "finished", 1, false))
+	exchange[*packets.PubackPacket](t, sensor, publishPacket("home/a", "finished", 1, false))
 	take(lamp, "home/a finished 1 false")
 	sync(lamp)
 	must(t, lamp.Close())
 	for _, topic := range []string{"home/a", "home", "x/v1.2"} {
 		exchange[*packets.PubackPacket](t, sensor, message(topic, "waiting", 1, false))
 	}
-	exchange[*packets.PubackPacket](t, sensor, message("state", "retained", 1, true))
-	exchange[*packets.PubrecPacket](t, sensor, message("home/b", "unreleased", 2, false))
+	exchange[*packets.PubackPacket](t, sensor, publishPacket("state", "retained", 1, true))
+	exchange[*packets.PubrecPacket](t, sensor, publishPacket("home/b", "unreleased", 2, false))
 	must(t, sensor.Close())
 
 	migrateBy(t, theirs, ours) // only copies, and an early device must not get in the way of the rest
@@ -88,7 +92,7 @@ func TestMQTTMigration(t *testing.T) {
 	for _, want := range []string{"home/a waiting", "home waiting", "x/v1.2 waiting", "home/b unreleased"} {
 		take(lamp, want+" 1 false")
 	}
-	subscribe(lamp, "state")
+	subscribeQoS1(t, lamp, "state")
 	take(lamp, "state retained 1 true")
 	sync(lamp)
 	lamp, present = connect(ours, "lamp")

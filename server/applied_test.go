@@ -40,7 +40,10 @@ var elsewhere = map[string]string{
 	"leafnodes.authorization": "TestLeafReload", "leafnodes.tls": "TestLeafReload", "leafnodes.compression": "TestLeafRecompression",
 	"ocsp": "TestStaples of servertest", "ocsp_cache": "TestCacheOff of servertest", "rate_limits": "TestSlowedPublishers of servertest",
 	"mqtt.tls":      "TestMQTTOverTLS of servertest",
-	"websocket.tls": "TestWebSocketTLS of servertest", "websocket.port": "TestWebSocketOpens of servertest",
+	"mqtt.ack_wait": "TestShorterAckWait of internal/peer/mqtt", "mqtt.max_ack_pending": "TestMaxAckPending of internal/peer/mqtt",
+	"mqtt.reject_qos2_publish": "TestQoS2Settings of internal/peer/mqtt", "mqtt.downgrade_qos2_subscribe": "TestQoS2Settings of internal/peer/mqtt",
+	"mqtt.stream_replicas": "TestReplicasAfterReload of internal/peer/mqtt",
+	"websocket.tls":        "TestWebSocketTLS of servertest", "websocket.port": "TestWebSocketOpens of servertest",
 	"resolver": "TestReloadOfIdentities of servertest", "resolver_preload": "TestReloadOfIdentities of servertest",
 	"resolver_pinned_accounts": "TestReloadOfIdentities of servertest", "default_sentinel": "TestReloadOfIdentities of servertest",
 }

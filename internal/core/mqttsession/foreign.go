@@ -5,8 +5,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-
-	"dunlin/internal/proto/mqttwire"
 )
 
 // ImportedUser is the name under which the sessions of nats-server are stored, since that only knows their client IDs.
@@ -39,7 +37,7 @@ func ParseForeign(body []byte) *Foreign {
 func (f *Foreign) Record(last uint64, finished func(consumer string) uint64) *Record {
 	r := &Record{Format: RecordFormat, Client: f.Client, User: ImportedUser, Floor: last}
 	for _, subj := range slices.Sorted(maps.Keys(f.Subjects)) {
-		text, ok := mqttwire.FilterOf(subj)
+		text, ok := filterOf(subj)
 		if !ok || f.Subjects[subj] > 2 {
 			continue
 		}

@@ -51,3 +51,19 @@ func TestStoredRetained(t *testing.T) {
 		t.Errorf("the session is stored as\n%s, %v; expected\n%s", again, err, sample)
 	}
 }
+
+// TestStoredSince: the same for a session whose filters have changed while it was behind.
+func TestStoredSince(t *testing.T) {
+	sample, err := os.ReadFile("testdata/session-1-since.json")
+	if err != nil {
+		t.Fatal(err)
+	}
+	r, err := ParseRecord(sample)
+	if err != nil || r.Filters[0].Since != 9 || r.Flights[0].QoS != 2 || len(r.Ended) != 1 || r.Retained[0].Seen != 2 {
+		t.Fatalf("the session is %+v, %v", r, err)
+	}
+	again, err := json.Marshal(r)
+	if err != nil || string(again)+"\n" != string(sample) {
+		t.Errorf("the session is stored as\n%s, %v; expected\n%s", again, err, sample)
+	}
+}

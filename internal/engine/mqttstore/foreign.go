@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -15,7 +14,6 @@ import (
 	"dunlin/internal/core/mqttsession"
 	"dunlin/internal/core/sublist"
 	"dunlin/internal/proto/jsapi"
-	"dunlin/internal/proto/mqttwire"
 )
 
 // The streams of nats-server arrive by dunlin migrate or from a backup. They have the same names and subjects, and are
@@ -104,7 +102,7 @@ func (s *Store) ImportSessions(ctx context.Context, stored []Response) (imported
 	if err != nil || len(stored)+len(consumers) == 0 || !s.mayConvert() {
 		return 0, err
 	}
-	im := &importer{store: s, finished: map[string]uint64{}, held: map[string][]Response{}}
+	im := &importer{store: s, consumers: map[string]*jsapi.ConsumerInfo{}, held: map[string][]Response{}}
 	if err := im.load(ctx, consumers); err != nil {
 		return 0, err
 	}
@@ -122,23 +120,16 @@ func (s *Store) ImportSessions(ctx context.Context, stored []Response) (imported
 
 // importer has what the sessions of nats-server keep outside their records.
 type importer struct {
-	store    *Store
-	last     uint64                // of the log
-	finished map[string]uint64     // up to where a consumer needs nothing, by its name
-	held     map[string][]Response // unreleased messages, by client ID
-	count    atomic.Int64
+	store     *Store
+	last      uint64                         // of the log
+	consumers map[string]*jsapi.ConsumerInfo // by name
+	held      map[string][]Response          // unreleased messages, by client ID
+	count     atomic.Int64
 }
 
 func (im *importer) load(ctx context.Context, consumers []*jsapi.ConsumerInfo) (err error) {
 	for _, c := range consumers {
-		switch {
-		case c.NumAckPending > 0:
-			im.finished[c.Name] = c.AckFloor.Stream
-		case c.NumPending > 0:
-			im.finished[c.Name] = c.Delivered.Stream
-		default:
-			im.finished[c.Name] = math.MaxUint64
-		}
+		im.consumers[c.Name] = c
 	}
 	s := im.store
 	if im.last, err = s.LastSeq(ctx, MessagesStream); err != nil {
@@ -153,20 +144,40 @@ func (im *importer) load(ctx context.Context, consumers []*jsapi.ConsumerInfo) (
 	})
 }
 
+// finished returns the sequence before the first message that a consumer needs. If c is nil, all that are left count.
+func (im *importer) finished(ctx context.Context, c *jsapi.ConsumerInfo) uint64 {
+	if c == nil {
+		return 0
+	}
+	floor := c.AckFloor.Stream
+	if c.NumAckPending == 0 {
+		floor = c.Delivered.Stream
+	}
+	if c.NumAckPending == 0 && c.NumPending == 0 {
+		return im.last
+	}
+	// A filter may have two consumers, and the floor of one that rarely gets a message says little.
+	list, err := im.store.ReadBatch(ctx, MessagesStream, &BatchRequest{Seq: floor + 1, Subjects: []string{c.Config.FilterSubject}, Batch: 1})
+	if err != nil || len(list) == 0 {
+		return floor
+	}
+	return SeqOf(list[0].Header) - 1
+}
+
 // importSession stores one session with its unreleased messages, and then removes nats-server's record.
 func (im *importer) importSession(ctx context.Context, stored Response) error {
 	s, f := im.store, mqttsession.ParseForeign(stored.Body)
 	if !f.Clean {
 		key := mqttsession.Key(mqttsession.ImportedUser, f.Client)
 		for _, resp := range im.held[f.Client] {
-			if m, ok := mqttwire.ForeignHeld(resp.Header, resp.Body); ok {
+			if m, ok := mqttsession.ForeignHeld(resp.Header, resp.Body); ok {
 				subj := QoS2Prefix + key + string(StoredSubject(resp.Header, QoS2Prefix+f.Client))
 				if err := s.Replace(ctx, subj, 0, HeldHeader(m), m.Payload); err != nil {
 					return err
 				}
 			}
 		}
-		r := f.Record(im.last, func(consumer string) uint64 { return im.finished[consumer] }) // without it, all that is left
+		r := f.Record(im.last, func(consumer string) uint64 { return im.finished(ctx, im.consumers[consumer]) })
 		r.HoldMessages(time.Now().Unix())
 		if err := s.Replace(ctx, SessionPrefix+key, 0, nil, EncodeJSON(r)); err != nil {
 			return err

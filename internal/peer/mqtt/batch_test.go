@@ -43,6 +43,7 @@ func TestMQTTManyAtOnce(t *testing.T) {
 			type message struct {
 				topic   string
 				payload []byte
+				retain  bool
 			}
 			var all []byte
 			var want []message
@@ -60,7 +61,7 @@ func TestMQTTManyAtOnce(t *testing.T) {
 					head = 0x31
 				}
 				all = append(all, testkit.Packet(head, topic, id, between, payload)...)
-				want = append(want, message{topic, payload})
+				want = append(want, message{topic, payload, head == 0x31})
 			}
 			if _, err := p.Write(all); err != nil {
 				t.Fatal(err)
@@ -70,9 +71,13 @@ func TestMQTTManyAtOnce(t *testing.T) {
 				every.Want(0x30, m.topic, m.payload)
 				latest.Want(0x30, m.topic, none, m.payload)
 				subj := map[bool]string{true: "t.a/_b", false: "t." + m.topic[2:]}[m.topic == "t/a b"]
-				n.Want(fmt.Sprintf("HMSG %s 1 25 %d", subj, 25+len(m.payload)), "NATS/1.0")
+				header := map[bool]int{false: 25, true: 41}[m.retain]
+				n.Want(fmt.Sprintf("HMSG %s 1 %d %d", subj, header, header+len(m.payload)), "NATS/1.0")
 				if qos := n.Line(); qos != "Nmqtt-Pub:0" && qos != "Nmqtt-Pub:1" {
 					t.Fatalf("the header has %q", qos)
+				}
+				if m.retain {
+					n.Want("Nmqtt-Retain:1")
 				}
 				n.Want("", string(m.payload))
 			}

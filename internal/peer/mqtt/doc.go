@@ -1,7 +1,7 @@
 // Package mqtt serves MQTT 3.1, 3.1.1 and 5, as a protocol of peer/client.
 //
 // QoS 1 and 2 messages, retained messages and persistent sessions are kept in streams of the account, which its
-// accountState talks to. The stream of messages, called the log, republishes what it stores. A client receives that
+// accountState reaches through engine/mqttstore. The stream of messages, called the log, republishes what it stores. A client receives that
 // like any subscriber and reads the log only when it is behind, so a session needs no consumer, goroutine or file.
 //
 // Owns: which packets are allowed when and what they do, reason codes, wills, keep-alive, subscription options. Does

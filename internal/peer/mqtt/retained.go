@@ -85,7 +85,7 @@ func unwrapRetained(m *wire.Msg) (_ *wire.Msg, qos byte) {
 	if own {
 		return m, qos
 	}
-	qos, payload := mqttwire.ForeignRetained(header, body)
+	qos, payload := mqttsession.ForeignRetained(header, body)
 	if len(payload) != len(body) {
 		m = &wire.Msg{Header: len(header), Body: slices.Concat(header, payload)}
 	}

@@ -118,3 +118,23 @@ func TestDomain(t *testing.T) {
 	expect(t, m, 4, "on")
 	expect(t, m, 4, "on")
 }
+
+// TestShorterAckWait: after a reload, it also applies to the messages that have been sent.
+func TestShorterAckWait(t *testing.T) {
+	s := startLimited(t, nil, func(o *server.Options) { o.Auth.NoAuthUser, o.MQTT.AckWait = "admin", time.Hour })
+	m := subscribe(testkit.JoinMQTT(t, s.MQTTAddr(), "m"), "t", 1)
+	publish5(join5(t, s.MQTTAddr()), 2, "t", "x")
+	id := idOf(expect(t, m, 4, "x"))
+	s.reload(func(o *server.Options) { o.MQTT.AckWait = 10 * time.Millisecond })
+	m.Want(0x3a, "t", id, []byte("x"))
+}
+
+// TestReplicasAfterReload: a number of replicas that the server cannot provide can be corrected without a restart.
+func TestReplicasAfterReload(t *testing.T) {
+	s := startLimited(t, nil, func(o *server.Options) { o.Auth.NoAuthUser, o.MQTT.Replicas = "admin", 3 })
+	m := testkit.OpenMQTT(t, s.MQTTAddr())
+	m.Send(0x10, "MQTT", 4, cleanSession, 0, 0, "m")
+	m.Want(0x20, 0, 3)
+	s.reload(func(o *server.Options) { o.MQTT.Replicas = 1 })
+	lasting(t, s.Server, "m", 0)
+}

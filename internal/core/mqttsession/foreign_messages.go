@@ -1,4 +1,4 @@
-package mqttwire
+package mqttsession
 
 import (
 	"bytes"
@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"dunlin/internal/proto/mqttwire"
 	"dunlin/internal/proto/wire"
 )
 
@@ -16,8 +17,8 @@ const (
 	fieldHeldOriginal  = "Nmqtt-Mapped"  // the same before a mapping, if there was one
 )
 
-// FilterOf returns the filter that subscribes to a subject, or false if there is none.
-func FilterOf(subj string) (filter string, ok bool) {
+// filterOf returns the filter that subscribes to a subject, or false if there is none.
+func filterOf(subj string) (filter string, ok bool) {
 	levels := strings.Split(subj, ".")
 	for i, token := range levels {
 		switch token {
@@ -28,7 +29,7 @@ func FilterOf(subj string) (filter string, ok bool) {
 		case "/":
 			levels[i] = ""
 		default:
-			level, ok := AppendTopic(nil, []byte(token))
+			level, ok := mqttwire.AppendTopic(nil, []byte(token))
 			if !ok {
 				return "", false
 			}
@@ -56,16 +57,16 @@ func ForeignRetained(header, body []byte) (qos byte, payload []byte) {
 }
 
 // ForeignHeld returns an unreleased QoS 2 message that nats-server has stored, or false if it has no valid topic.
-func ForeignHeld(header, body []byte) (m *Message, ok bool) {
+func ForeignHeld(header, body []byte) (m *mqttwire.Message, ok bool) {
 	subj := wire.Field(header, fieldHeldOriginal)
 	if len(subj) == 0 {
 		subj = wire.Field(header, fieldHeldSubject)
 	}
-	m = &Message{QoS: 2, Payload: body}
-	if published := wire.Field(header, FieldPublished); len(published) > 1 { // the QoS, and the flags in hexadecimal
+	m = &mqttwire.Message{QoS: 2, Payload: body}
+	if published := wire.Field(header, mqttwire.FieldPublished); len(published) > 1 { // the QoS, and the flags in hexadecimal
 		flags, err := strconv.ParseUint(string(published[1:2]), 16, 8)
 		m.Retain = err == nil && flags&1 != 0
 	}
-	m.Topic, ok = AppendTopic(nil, subj)
+	m.Topic, ok = mqttwire.AppendTopic(nil, subj)
 	return m, ok
 }
