@@ -31,12 +31,14 @@ func (s *Store) InletOf(subj []byte) *Inlet {
 		return &s.inlets[0]
 	case 'r':
 		return &s.inlets[1]
+	case 'q': // it has the leader of the sessions, whose subscriptions begin and end one by one
+		return &s.inlets[2]
 	}
-	return &s.inlets[2]
+	return &s.inlets[3]
 }
 
 func (s *Store) initInlets() {
-	for i, prefix := range [...]string{LogPrefix, RetainedPrefix, SessionPrefix} {
+	for i, prefix := range [...]string{LogPrefix, RetainedPrefix, QoS2Prefix, SessionPrefix} {
 		s.inlets[i].store, s.inlets[i].prefix = s, []byte(strings.TrimSuffix(prefix, "."))
 	}
 }

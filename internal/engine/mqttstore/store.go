@@ -39,7 +39,7 @@ type Store struct {
 	reply   func(n uint64) []byte
 
 	ownsStreams               atomic.Bool // the streams are in this server's cluster
-	inlets                    [3]Inlet
+	inlets                    [4]Inlet
 	lastMessage, lastRetained lastSeqQuery
 
 	mu            sync.Mutex // guards the rest

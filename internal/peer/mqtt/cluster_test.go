@@ -157,7 +157,7 @@ func TestPublishDuringHandOver(t *testing.T) {
 	p, nc := lasting(t, s, "pub", 0), testkit.Connect(t, s)
 	js := testkit.Must[jetstream.JetStream](t)(jetstream.New(nc))
 	sent := 0
-	for _, name := range []string{"$MQTT_msgs", "$MQTT_rmsgs", "$MQTT_msgs", "$MQTT_rmsgs"} {
+	for _, name := range []string{"$MQTT_msgs", "$MQTT_rmsgs", "$MQTT_sess", "$MQTT_msgs", "$MQTT_sess"} {
 		leader := func() string {
 			return testkit.Must[jetstream.Stream](t)(js.Stream(t.Context(), name)).CachedInfo().Cluster.Leader
 		}
@@ -168,8 +168,10 @@ func TestPublishDuringHandOver(t *testing.T) {
 		testkit.Eventually(t, name+" has another leader", func() bool {
 			for range 20 {
 				sent++
-				p.Send(0x33, "q", 0, 1, fmt.Append(nil, sent))
-				p.Want(0x40, 0, 1)
+				p.Send(0x35, "q", 0, 1, fmt.Append(nil, sent))
+				p.Want(0x50, 0, 1)
+				p.Send(0x62, 0, 1)
+				p.Want(0x70, 0, 1)
 				sub.Send(0x40, idOf(expect(t, sub, 4, fmt.Sprint(sent))))
 			}
 			return leader() != before

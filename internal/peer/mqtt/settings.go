@@ -46,6 +46,8 @@ func (c *conn) applySettings() {
 		return
 	}
 	c.window, c.log.Blocked = min(c.receiveMax, c.settings().MaxAckPending), false
-	c.fillWindow()
+	if !c.session.resuming { // it does so itself, once it has all its filters
+		c.fillWindow()
+	}
 	c.resender.restart()
 }

@@ -66,8 +66,10 @@ func (a *accountState) forgetStreams(ctx context.Context) {
 		task.Locked(c.queue, func() { c.session.abandoned = true })
 		c.client.Close(sysapi.InternalClient)
 	}
+	ctx, cancel := context.WithTimeout(ctx, mqttstore.DefaultTimeout)
+	defer cancel()
 	for _, c := range list {
-		_ = wait(ctx, c.session.claim.done) // it only fails at shutdown
+		_ = wait(ctx, c.session.claim.done) // a will that crosses an import may itself wait for prepareMu
 	}
 	var offline []string
 	task.Locked(&a.mu, func() {
