@@ -70,9 +70,8 @@ func (l *logReader) closeGaps() {
 
 // tick repeats a read that has made no progress, or that went to a former leader.
 func (l *logReader) tick(newLeader bool) {
-	if l.Tick(newLeader) {
-		l.readBatch()
-	}
+	l.Tick(newLeader)
+	l.readBatch()
 	l.closeGaps()
 }
 

@@ -198,7 +198,7 @@ func (t *subscriptions) handleSubscribe(p mqttwire.Packet) error {
 			c.retained.startScan(at, s)
 		}
 	}
-	task.Locked(c.queue, func() { c.retained.readReplay() })
+	task.Locked(c.queue, func() { c.fillWindow() }) // the client may count as behind since before it had a filter
 	return nil
 }
 

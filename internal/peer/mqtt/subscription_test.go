@@ -204,3 +204,14 @@ func TestDeliveryOutlastsFilter(t *testing.T) {
 		lasting(t, s, name, 1).Want(0x3c, name, id, []byte("x"))
 	}
 }
+
+// TestSubscribeAfterFirstTick: the first tick has every client read the log, which one without filters has to put off.
+func TestSubscribeAfterFirstTick(t *testing.T) {
+	t.Parallel()
+	s := testkit.StartMQTT(t, nil)
+	m := subscribe(testkit.JoinMQTT(t, s.MQTTAddr(), "m"), "home/other", 0)
+	next(t, subscribe(testkit.JoinMQTT(t, s.MQTTAddr(), "watcher"), "$SYS/broker/uptime", 0), 4)
+	subscribe(m, "home/lamp", 1)
+	login{}.publish(t, s, "on")
+	receive(t, m, "on")
+}
