@@ -66,7 +66,7 @@ func TestMQTTMigration(t *testing.T) {
 	sync(lamp)
 	must(t, lamp.Close())
 	for _, topic := range []string{"home/a", "home", "x/v1.2"} {
-		exchange[*packets.PubackPacket](t, sensor, message(topic, "waiting", 1, false))
+		exchange[*packets.PubackPacket](t, sensor, publishPacket(topic, "waiting", 1, false))
 	}
 	exchange[*packets.PubackPacket](t, sensor, publishPacket("state", "retained", 1, true))
 	exchange[*packets.PubrecPacket](t, sensor, publishPacket("home/b", "unreleased", 2, false))

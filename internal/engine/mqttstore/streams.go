@@ -31,7 +31,7 @@ const (
 // DuplicateWindow is how long a QoS 2 message that is repeated after a crash is recognised.
 const DuplicateWindow = time.Hour
 
-// callTries is how often a call about a stream is made when there is no response.
+// callTries is how often a call about a stream is made when there is no response, or no leader.
 const callTries = 3
 
 // streamConfigs returns the configurations of the three streams.
@@ -114,7 +114,9 @@ func (s *Store) callStreamAPI(ctx context.Context, call string, body []byte) (_ 
 		Config jsapi.StreamConfig
 	}
 	for range callTries { // a cluster may have no leader yet
-		if err = s.CallAPI(ctx, call, body, &got); !errors.Is(err, context.DeadlineExceeded) {
+		got.Error = nil
+		err = s.CallAPI(ctx, call, body, &got)
+		if !errors.Is(err, context.DeadlineExceeded) && (got.Error == nil || !errors.Is(got.Error, jsapi.ErrClusterNotAvail)) {
 			break
 		}
 	}
@@ -157,7 +159,7 @@ func (s *Store) createStream(ctx context.Context, c *jsapi.StreamConfig, fewer b
 			}
 			return s.convertStream(ctx, have, c)
 		}
-		if !fewer || c.Replicas == 1 || !errors.As(err, new(*jsapi.Error)) {
+		if !fewer || c.Replicas == 1 || !errors.As(err, new(*jsapi.Error)) || errors.Is(err, jsapi.ErrClusterNotAvail) {
 			return err
 		}
 	}

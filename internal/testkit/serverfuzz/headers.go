@@ -71,6 +71,7 @@ var fields = [][]field{
 		{"Nmqtt-Pub", oneOf("0", "1", "2", "9")}, {"Nmqtt-Response-Topic", dice.topic}, {"Nmqtt-Content-Type", oneOf("text")},
 		{"Nmqtt-Message-Expiry", dice.numeral}, {"Nmqtt-Payload-Format", dice.numeral}, {"Nmqtt-Correlation-Data", oneOf("aGk=")},
 		{"Nmqtt-User-Property", oneOf("k=v", "%00=%ff")}, {"Nmqtt-Topic", dice.topic}, {"Nmqtt-Retain", dice.numeral}, {"Nmqtt-Done", dice.numeral},
+		{"Nmqtt-Origin", dice.numeral}, {"Nmqtt-RFlags", dice.numeral}, {"Nmqtt-Subject", dice.topic}, {"Nmqtt-Mapped", dice.topic},
 	},
 	{{"Plain", oneOf("value")}},
 }
