@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"dunlin/internal/base/task"
+	"dunlin/internal/core/account"
 	"dunlin/internal/core/sublist"
 )
 
@@ -30,12 +31,14 @@ func (s *Store) InletOf(subj []byte) *Inlet {
 		return &s.inlets[0]
 	case 'r':
 		return &s.inlets[1]
+	case 'q': // it has the leader of the sessions, whose subscriptions begin and end one by one
+		return &s.inlets[2]
 	}
-	return &s.inlets[2]
+	return &s.inlets[3]
 }
 
 func (s *Store) initInlets() {
-	for i, prefix := range [...]string{LogPrefix, RetainedPrefix, SessionPrefix} {
+	for i, prefix := range [...]string{LogPrefix, RetainedPrefix, QoS2Prefix, SessionPrefix} {
 		s.inlets[i].store, s.inlets[i].prefix = s, []byte(strings.TrimSuffix(prefix, "."))
 	}
 }
@@ -58,6 +61,11 @@ func (in *Inlet) MustWait() bool {
 func (in *Inlet) isOpen() bool {
 	own := in.store.ownsStreams.Load()
 	return in.store.account.Subs.Below(in.prefix, func(sub *sublist.Sub) bool { return !own || !sub.Kind.Edge() })
+}
+
+// HasLog reports whether a stream stores the QoS 1 and 2 messages of an account.
+func HasLog(acc *account.Account) bool {
+	return acc.Subs.Below([]byte(LogPrefix[:len(LogPrefix)-1]), func(*sublist.Sub) bool { return true })
 }
 
 // HasLeader reports whether a message that is sent now can expect a response.
