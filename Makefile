@@ -114,6 +114,7 @@ fuzz-server: ## whole servers get odd input from clients, MQTT devices, leaf nod
 
 differ: ## random requests to streams and configurations, played with Dunlin and a real nats-server for DIFFERTIME (3m) with new seeds; any difference is shown with its seed
 	$(GO) -C conformance test -count 1 -timeout 0 -v ./differ -differ $(DIFFERTIME)
+	$(GO) -C conformance test -count 1 -timeout 0 -v ./mqttdiffer -differ $(DIFFERTIME)
 
 spread: ## CLIENTS (30000) on three servers that two more join, one of which restarts; all have their share within a minute, and no request is lost
 	$(GO) test -run '^TestClientsSpread$$' -count 1 -timeout 0 -v ./cmd/dunlin -args -spread $(CLIENTS)

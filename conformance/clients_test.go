@@ -35,7 +35,7 @@ func leaveOut(t *testing.T, client, what, why string) {
 // if none is.
 func strict(setting, client string) bool {
 	named := strings.Fields(setting)
-	if !slices.ContainsFunc(named, func(name string) bool { return slices.Contains([]string{"node", "c", "deploy"}, name) }) {
+	if !slices.ContainsFunc(named, func(name string) bool { return slices.Contains([]string{"node", "c", "deploy", "mosquitto"}, name) }) {
 		return len(named) > 0
 	}
 	return slices.Contains(named, client)
