@@ -35,12 +35,13 @@ type conn struct {
 	acked bool // the client has acknowledged a message in this batch; only the reader uses it
 
 	// Set by CONNECT.
-	version  byte
-	id, user string // as the client gives them; session.owner is who it has proved to be
-	will     *mqttwire.Message
-	window   int           // how many unacknowledged messages the client accepts
-	acct     *accountState // nil if the account has no streams, which leaves only QoS 0
-	cid      string        // the connection's number
+	version     byte
+	v31, bridge bool   // see mqttwire.Hello
+	id, user    string // as the client gives them; session.owner is who it has proved to be
+	will        *mqttwire.Message
+	window      int           // how many unacknowledged messages the client accepts
+	acct        *accountState // nil if the account has no streams, which leaves only QoS 0
+	cid         string        // the connection's number
 
 	session session
 	// Messages from the client.
@@ -129,6 +130,9 @@ func (c *conn) handlePacket(p mqttwire.Packet) error {
 	}
 	if c.version == 0 {
 		return c.handleConnect(p)
+	}
+	if c.v31 {
+		p.ClearDup()
 	}
 	switch p.Type {
 	case mqttwire.Publish:
@@ -313,7 +317,7 @@ func (c *conn) firstNeeded() uint64 {
 
 // requestRead sends a direct get to a stream. The responses go to handleResponse.
 func (c *conn) requestRead(stream string, kind byte, n uint64, body []byte) {
-	c.acct.reader.Request(directGetPrefix+stream, string(c.acct.appendReply(nil, c.client.ID(), kind, n)), nil, body)
+	c.acct.store.StartRead(stream, c.acct.appendReply(nil, c.client.ID(), kind, n), body)
 }
 
 // flushAfter has the queue flushed when another connection's batch ends. The caller holds the lock.

@@ -8,14 +8,13 @@ import (
 	"dunlin/internal/core/mqttsession"
 	"dunlin/internal/core/sublist"
 	"dunlin/internal/engine/local"
+	"dunlin/internal/engine/mqttstore"
 	"dunlin/internal/proto/mqttwire"
 	"dunlin/internal/proto/wire"
 )
 
-const (
-	loadBatch = 1000 // sessions that are read at a time
-	searchMax = 5000 // sessions for which the log is searched in one tick
-)
+// searchMax limits the sessions for which the log is searched in one tick.
+const searchMax = 5000
 
 // offlineSession is a persistent session whose client is not connected. It subscribes to the client's filters, so that
 // publishers know that they have to store their messages.
@@ -30,7 +29,7 @@ type offlineSession struct {
 // Deliver implements sublist.Sink. It only records that a message is waiting.
 func (o *offlineSession) Deliver(run []wire.Msg, _ *sublist.Sub, _ *sublist.Batch) (taken int) {
 	if o.from.Load() == 0 {
-		o.from.CompareAndSwap(0, max(seqOf(run[0].Body[:run[0].Header]), 1))
+		o.from.CompareAndSwap(0, max(mqttstore.SeqOf(run[0].Body[:run[0].Header]), 1))
 	}
 	return len(run)
 }
@@ -69,7 +68,7 @@ func (a *accountState) addOffline(key string, r *mqttsession.Record, from, unsea
 		if s.shared {
 			sink = groupInterest{}
 		}
-		for _, subj := range s.appendSubjects(nil, republishPrefix) {
+		for _, subj := range s.appendSubjects(nil, mqttstore.RepublishPrefix) {
 			o.subs = append(o.subs, sublist.NewSub(sink, []byte(subj), nil, nil))
 		}
 	}
@@ -109,7 +108,7 @@ func (a *accountState) handleRemoteRecord(m *local.Msg) {
 	if err != nil {
 		return // loadSessions reports damaged records
 	}
-	key := m.Subject[len(sessionPrefix):]
+	key := m.Subject[len(mqttstore.SessionPrefix):]
 	a.mu.Lock()
 	delete(a.unstored, key) // the other server's record is newer
 	a.mu.Unlock()
@@ -126,7 +125,7 @@ func (a *accountState) handleRemoteRecord(m *local.Msg) {
 
 // loadSessions registers all stored sessions as offline, unless their client is connected to another server.
 func (a *accountState) loadSessions(ctx context.Context) error {
-	last, err := a.lastSeq(ctx, messagesStream)
+	last, err := a.store.LastSeq(ctx, mqttstore.MessagesStream)
 	if err != nil {
 		return err
 	}
@@ -163,18 +162,10 @@ func (a *accountState) isOffline(key string) bool {
 // readRecords calls visit with what ParseRecord returns for each stored session, and then announces any new interest.
 func (a *accountState) readRecords(ctx context.Context, visit func(key string, r *mqttsession.Record, err error)) error {
 	defer a.account.Tell(false)
-	q := batchRequest{Seq: 1, Subjects: []string{sessionPrefix + ">"}, Batch: loadBatch, MaxBytes: readBytesMax}
-	for {
-		list, err := a.readBatch(ctx, SessionsStream, &q)
-		if err != nil || len(list) == 0 {
-			return err
-		}
-		for _, resp := range list {
-			r, err := mqttsession.ParseRecord(resp.body)
-			visit(string(storedSubject(resp.header, sessionPrefix)), r, err)
-			q.Seq = seqOf(resp.header) + 1
-		}
-	}
+	return a.store.ReadAll(ctx, mqttstore.SessionsStream, mqttstore.SessionPrefix+">", func(resp mqttstore.Response) {
+		r, err := mqttsession.ParseRecord(resp.Body)
+		visit(string(mqttstore.StoredSubject(resp.Header, mqttstore.SessionPrefix)), r, err)
+	})
 }
 
 // markUnsearched has the log searched again for the offline sessions, which may have missed a live message.
@@ -202,19 +193,19 @@ func (a *accountState) searchLog(ctx context.Context, last uint64) {
 	}
 	a.mu.Unlock()
 	for _, o := range list {
-		q := batchRequest{Seq: o.unsearched.Load(), Batch: 1}
+		q := mqttstore.BatchRequest{Seq: o.unsearched.Load(), Batch: 1}
 		for _, s := range o.subs {
 			if s.Sink == o {
-				q.Subjects = append(q.Subjects, logPrefix+s.Subject()[len(republishPrefix):])
+				q.Subjects = append(q.Subjects, mqttstore.LogPrefix+s.Subject()[len(mqttstore.RepublishPrefix):])
 			}
 		}
 		if len(q.Subjects) > 0 {
-			found, err := a.readBatch(ctx, messagesStream, &q)
+			found, err := a.store.ReadBatch(ctx, mqttstore.MessagesStream, &q)
 			if err != nil {
 				return // the next tick tries again
 			}
 			if o.searched = max(o.searched, last); len(found) > 0 {
-				o.searched = seqOf(found[0].header) - 1
+				o.searched = mqttstore.SeqOf(found[0].Header) - 1
 				o.lowerFrom(o.searched + 1)
 			}
 		}
@@ -230,7 +221,7 @@ func (a *accountState) expireSessions() {
 		if !o.expires.IsZero() && time.Now().After(o.expires) {
 			expired = append(expired, key)
 			if r := a.unstored[key]; r != nil && a.online[key] == nil { // the stream has an older record without a TTL
-				a.unstored[key] = &finalRecord{header: ttlHeader(1), acks: r.acks}
+				a.unstored[key] = &finalRecord{header: mqttstore.TTLHeader(1), acks: r.acks}
 			}
 		}
 	}

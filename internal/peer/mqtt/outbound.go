@@ -5,12 +5,15 @@ import (
 
 	"dunlin/internal/core/mqttsession"
 	"dunlin/internal/core/sublist"
+	"dunlin/internal/engine/mqttstore"
 	"dunlin/internal/proto/mqttwire"
 	"dunlin/internal/proto/wire"
 )
 
 // Plain implements client.Protocol.
-func (c *conn) Plain(subj []byte) []byte { return bytes.TrimPrefix(subj, []byte(republishPrefix)) }
+func (c *conn) Plain(subj []byte) []byte {
+	return bytes.TrimPrefix(subj, []byte(mqttstore.RepublishPrefix))
+}
 
 // Append implements client.Protocol.
 func (c *conn) Append(m *wire.Msg, s *sublist.Sub, own bool) (taken, full, over bool) {
@@ -24,7 +27,7 @@ func (c *conn) Append(m *wire.Msg, s *sublist.Sub, own bool) (taken, full, over 
 	case !fromLog && !sub.awaitsLogCopy(m):
 		return c.writer.writeMessage(m, plain, sub, new(mqttwire.Message))
 	case fromLog && sub.readsLog(): // otherwise a group's consumer delivers it, or the client has lowered the QoS to 0
-		if seq := seqOf(m.Body[:m.Header]); c.log.admitLive(seq) {
+		if seq := mqttstore.SeqOf(m.Body[:m.Header]); c.log.admitLive(seq) {
 			return c.log.offerMessage(m, seq, plain, sub)
 		}
 	}
@@ -34,7 +37,7 @@ func (c *conn) Append(m *wire.Msg, s *sublist.Sub, own bool) (taken, full, over 
 // AppendRun implements client.Protocol. It only handles MQTT 3.1.1, whose messages have no properties.
 func (c *conn) AppendRun(run []wire.Msg, s *sublist.Sub, own bool) (taken int, ok bool) {
 	sub, fromLog := c.subs.findSid(s.Sid())
-	if sub == nil || fromLog || sub.leadingWildcard || own && sub.NoLocal || byte(c.state.Load()) != mqttwire.V311 {
+	if sub == nil || fromLog || sub.leadingWildcard || own && sub.NoLocal || sub.RetainAsPublished || byte(c.state.Load()) != mqttwire.V311 {
 		return 0, false
 	}
 	return c.writer.writeRun(run, sub)
@@ -57,14 +60,11 @@ func (l *logReader) admitLive(seq uint64) bool {
 // closeGaps reads the log if live messages may have been lost. The next one would move the cursor past them.
 func (l *logReader) closeGaps() {
 	c := l.conn
-	if gaps := c.acct.possibleGaps(); gaps != l.gaps && l.hasPosition() && c.subs.logged > 0 {
+	if gaps := c.acct.possibleGaps(); gaps != l.gaps && c.subs.logged > 0 {
 		l.gaps, l.Behind = gaps, true
 		l.readBatch()
 	}
 }
-
-// hasPosition reports whether the cursor knows where the client's messages begin, even before it has received one.
-func (l *logReader) hasPosition() bool { return l.conn.session.persistent || l.conn.acct.clustered() }
 
 // tick repeats a read that has made no progress, or that went to a former leader.
 func (l *logReader) tick(newLeader bool) {
@@ -80,8 +80,9 @@ func (l *logReader) offerMessage(m *wire.Msg, seq uint64, plain []byte, sub *sub
 	if seq == 0 {
 		return false, false, false
 	}
-	if c.subs.logged > 1 || sub == nil {
-		if sub = c.subs.bestMatch(plain, seq); sub == nil {
+	var ids []uint32
+	if c.subs.logged > 1 || sub == nil || sub.NoLocal {
+		if sub, ids = c.subs.bestMatch(m.Body[:m.Header], plain, seq, nil); sub == nil {
 			l.Skip(seq)
 			return false, false, false
 		}
@@ -92,7 +93,7 @@ func (l *logReader) offerMessage(m *wire.Msg, seq uint64, plain []byte, sub *sub
 	}
 	out := mqttwire.Message{QoS: sub.logQoS(m), ID: l.PacketID(seq), Dup: verdict == mqttsession.Resend}
 	if c.client.MayReceive(plain) { // a reload may have changed the permissions
-		taken, full, over = c.writer.writeMessage(m, plain, sub, &out)
+		taken, full, over = c.writer.writeWith(extras{ids: ids}, m, plain, sub, &out)
 	}
 	if !taken { // it can never be sent to this client
 		l.Acknowledge(out.ID, mqttsession.Done)
@@ -108,14 +109,14 @@ func (l *logReader) readBatch() {
 	if room == 0 || c.subs.logged == 0 || c.session.resuming || !l.StartRead() {
 		return
 	}
-	q := batchRequest{Seq: l.Next(), Batch: min(room, readMax), MaxBytes: readBytesMax}
+	q := mqttstore.BatchRequest{Seq: l.Next(), Batch: min(room, readMax), MaxBytes: mqttstore.ReadBytesMax}
 	for s := range c.subs.all {
 		if s.readsLog() {
-			q.Subjects = s.appendSubjects(q.Subjects, logPrefix)
+			q.Subjects = s.appendSubjects(q.Subjects, mqttstore.LogPrefix)
 		}
 	}
 	l.read++
-	c.requestRead(messagesStream, kindLog, l.read, encodeJSON(&q))
+	c.requestRead(mqttstore.MessagesStream, kindLog, l.read, mqttstore.EncodeJSON(&q))
 }
 
 // handleRead handles a message that was read from the log, or the end of a batch.
@@ -124,12 +125,12 @@ func (l *logReader) handleRead(read uint64, m *wire.Msg) (over bool) {
 		return false
 	}
 	header := m.Body[:m.Header]
-	if !isStatus(header) {
-		if plain := storedSubject(header, logPrefix); len(plain) > 0 && l.AdmitRead() {
-			_, _, over = l.offerMessage(m, seqOf(header), plain, nil)
+	if !mqttstore.IsStatus(header) {
+		if plain := mqttstore.StoredSubject(header, mqttstore.LogPrefix); len(plain) > 0 && l.AdmitRead() {
+			_, _, over = l.offerMessage(m, mqttstore.SeqOf(header), plain, nil)
 		}
-	} else if readError(header) == nil { // after an error, tick asks again
-		l.EndRead(hasMore(header))
+	} else if mqttstore.ReadError(header) == nil { // after an error, tick asks again
+		l.EndRead(mqttstore.HasMore(header))
 		l.readBatch()
 	}
 	return over
@@ -149,10 +150,7 @@ func (l *logReader) catchUp() {
 // without the lock.
 func (l *logReader) skipExisting() (last uint64) {
 	c := l.conn
-	if !l.hasPosition() || c.session.resuming {
-		return 0 // the client does not read older messages, or the subscription is not new
-	}
-	last, err := c.acct.lastSeq(c.client.Context(), messagesStream)
+	last, err := c.acct.store.LastSeq(c.client.Context(), mqttstore.MessagesStream)
 	if err != nil {
 		c.logError("MQTT client %q may get older messages: %v", err)
 		return 0
