@@ -2,7 +2,6 @@ package mqttdiffer
 
 import (
 	"encoding/json"
-	"errors"
 	"fmt"
 	"net/http"
 	"slices"
@@ -81,21 +80,37 @@ func (p *player) settle(m move) error {
 	if err := p.awaitDeparture(m); err != nil {
 		return err
 	}
+	return p.awaitQuiet(p.flush)
+}
+
+// awaitQuiet repeats a barrier until no client has acknowledged anything during it.
+func (p *player) awaitQuiet(barrier func() error) error {
 	for again := true; again; {
-		for _, c := range p.open {
+		for _, c := range p.clients {
 			c.acked = false
 		}
-		err := p.pingAll()
-		if err == nil && p.name == natsServer {
-			err = errors.Join(p.require(p.sendMarkers()), p.poll(p.consumersIdle))
-		}
-		if err == nil {
-			err = errors.Join(p.require(p.sendMarkers()), p.pingAll())
-		}
-		if err != nil {
+		if err := barrier(); err != nil {
 			return err
 		}
-		again = slices.ContainsFunc(p.open, func(c *client) bool { return c.acked && !slices.Contains(p.barrier.probes, c) })
+		again = false
+		for _, c := range p.clients {
+			again = again || c.acked
+		}
+	}
+	return nil
+}
+
+// flush returns when the servers have read what the clients have sent, and the clients have read the consequences.
+func (p *player) flush() error {
+	markers := func() error { return p.require(p.sendMarkers()) }
+	stages := []func() error{p.pingAll, markers, p.pingAll}
+	if p.name == natsServer { // the second markers follow the consumers' messages through the stream's queue
+		stages = []func() error{p.pingAll, markers, func() error { return p.poll(p.consumersIdle) }, markers, p.pingAll}
+	}
+	for _, stage := range stages {
+		if err := stage(); err != nil {
+			return err
+		}
 	}
 	return nil
 }

@@ -53,7 +53,11 @@ func (n namespace) connectPacket(s step) packet {
 		}
 		will = appendText(appendText(appendProperties(nil, s.version, list...), n.expand(m.topic)), m.body())
 	}
-	body := appendProperties(append(appendText(nil, "MQTT"), s.version, flags, 0, 0), s.version, props...)
+	protocol := "MQTT"
+	if s.version == v31 {
+		protocol = "MQIsdp"
+	}
+	body := appendProperties(append(appendText(nil, protocol), s.version, flags, 0, 0), s.version, props...)
 	return packet{typeConnect, 0, append(appendText(body, string(n)+s.client), will...)}
 }
 

@@ -32,7 +32,7 @@ const mixedGroup = 3
 // generator draws steps without regard to the state of the clients. plan leaves out those that are impossible.
 type generator struct {
 	*rand.Rand
-	v5              bool // clients may use MQTT 5
+	v5              bool // clients may also use MQTT 5 and 3.1
 	clients         string
 	topics, filters []string // the few that this case uses, so that they meet
 	versions        map[string]byte
@@ -113,6 +113,8 @@ func (g *generator) connect(client string) step {
 		g.versions[client] = v311
 		if member || g.v5 && g.chance(75) {
 			g.versions[client] = v5
+		} else if g.v5 && g.chance(25) {
+			g.versions[client] = v31
 		}
 	}
 	s := step{verb: connect, client: client, server: g.IntN(6), version: g.versions[client], clean: member || g.chance(25)}

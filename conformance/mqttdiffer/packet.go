@@ -10,7 +10,7 @@ import (
 // The clients write their own packets, because no library lets them choose packet ids or break the rules.
 
 // Protocol versions, as in CONNECT.
-const v311, v5 = 4, 5
+const v31, v311, v5 = 3, 4, 5
 
 // Packet types.
 const (

@@ -72,12 +72,15 @@ func (p *planner) add(s step) {
 		return
 	}
 	m := move{step: s, facts: c.facts(s), will: c.dueWill(s)}
+	replays := p.retained && s.verb == subscribe && slices.ContainsFunc(s.filters, func(f filter) bool { return f.qos > 0 && f.handling != noRetained })
+	m.facts.add("may-get-retained", replays)
 	m.facts.add("will-due", m.will != nil)
 	if p.skips(m) {
 		return
 	}
 	p.moves, p.sessions[s.client] = append(p.moves, m), c
-	c.apply(s, p.retained)
+	c.apply(s)
+	c.replayed = c.replayed || replays && c.connect.withholds != ""
 	p.retained = p.retained || s.message != nil && s.message.retain
 	if s.verb == publish {
 		p.seen[content{s.message.topic, s.message.payload}] = true
@@ -129,7 +132,7 @@ func (c *session) facts(s step) (w words) {
 	w.add("session-ends", c.endsAt(s))
 	w.add("has-will", c.online && c.connect.message != nil)
 	w.add("delayed-will", c.delayed != nil || c.online && c.connect.willDelay)
-	w.add("unacked", c.unacked > 0)
+	w.add("unacked", c.unacked)
 	w.add("unacked-retained", c.unacked > 0 && c.replayed)
 	w.add("holds-qos2", len(c.unreleased) > 0)
 	w.add("repeated", c.repeated[s.id])
@@ -172,7 +175,7 @@ func (s step) closes() bool {
 	return s.verb == connect || s.verb == disconnect || s.verb == drop || s.verb == violate
 }
 
-func (c *session) apply(s step, retained bool) {
+func (c *session) apply(s step) {
 	switch s.verb {
 	case connect:
 		if !c.resumes(s) {
@@ -193,7 +196,6 @@ func (c *session) apply(s step, retained bool) {
 	case subscribe:
 		for _, f := range s.filters {
 			c.filters[f.text] = f
-			c.replayed = c.replayed || c.connect.withholds != "" && f.qos > 0 && f.handling != noRetained && retained
 		}
 	case unsubscribe:
 		for _, f := range s.filters {

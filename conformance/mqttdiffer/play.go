@@ -49,7 +49,11 @@ func (p *player) replay(moves []move, transcript [][]string, known deviations, p
 		err := p.perform(m)
 		if err == nil {
 			p.await(patience, func() bool { return conclusive(want, lines(p.events, known.mask)) })
-			err = p.settle(m)
+			if i+1 < len(moves) && p.name != domains && ordered(m.step, moves[i+1].step) {
+				err = p.awaitQuiet(p.pingAll)
+			} else {
+				err = p.settle(m)
+			}
 		}
 		got := lines(p.events, known.mask)
 		if err != nil {
@@ -60,6 +64,16 @@ func (p *player) replay(moves []move, transcript [][]string, known deviations, p
 		}
 	}
 	return nil, p.end()
+}
+
+// ordered reports whether the acknowledgement of a step promises that the next one sees its effect, on any server that
+// uses the same streams. No barrier comes between the two, so that the promise is tested.
+func ordered(first, next step) bool {
+	stored := func(s step) bool {
+		return s.verb == publish && s.message.qos > 0 && !s.unreleased ||
+			s.verb == subscribe && !slices.ContainsFunc(s.filters, func(f filter) bool { return f.qos == 0 })
+	}
+	return first.verb != next.verb && stored(first) && stored(next)
 }
 
 // conclusive reports whether more packets cannot make got equal to want.

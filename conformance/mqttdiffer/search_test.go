@@ -1,12 +1,14 @@
 package mqttdiffer
 
 import (
+	"context"
 	"errors"
 	"flag"
 	"fmt"
 	"os"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -27,6 +29,8 @@ const (
 )
 
 var topologies = []string{single, cluster, leaf, domains}
+
+var dunlinBinary = sync.OnceValues(func() (target.Binary, error) { return target.Dunlin(context.Background()) })
 
 func TestNATSServer(t *testing.T) {
 	reference, err := target.Reference(t.Context())
@@ -49,7 +53,8 @@ func TestMosquitto(t *testing.T) {
 }
 
 func compareTopologies(t *testing.T, reference target.Binary) {
-	dunlin, err := target.Dunlin(t.Context())
+	t.Parallel()
+	dunlin, err := dunlinBinary()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -57,7 +62,7 @@ func compareTopologies(t *testing.T, reference target.Binary) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	over := time.Now().Add(*length / 2) // the other reference has the rest
+	over := time.Now().Add(*length)
 	for i, topology := range topologies {
 		t.Run(topology, func(t *testing.T) {
 			s := &search{t: t, topology: topology, binaries: [2]target.Binary{reference, dunlin}}
