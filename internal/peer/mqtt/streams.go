@@ -10,6 +10,7 @@ const (
 	responsePrefix = "$MQTT.to."    // see appendReply
 	replyPrefix    = "$MQTT.reply." // see replySink
 	pullPrefix     = "$MQTT.pull."  // a server, a connection and a consumer
+	groupPrefix    = "$MQTT.group." // the name of a group; nothing is published there
 	takeoverPrefix = "$MQTT.take."  // a session key; see claim
 	floorPrefix    = "$MQTT.needs." // a server; the payload is the first sequence that the server needs
 )
@@ -32,7 +33,7 @@ func (a *accountState) prepareStreams(ctx context.Context) error {
 	if a.prepared.Load() {
 		return nil
 	}
-	if err := a.store.Prepare(ctx, a.service.options.Replicas); err != nil {
+	if err := a.store.Prepare(ctx, a.service.settings.Load().Replicas); err != nil {
 		return err
 	}
 	if err := a.loadSessions(ctx); err != nil {

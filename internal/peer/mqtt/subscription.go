@@ -24,6 +24,7 @@ type subscription struct {
 	leadingWildcard bool
 	shared          bool
 	member          *member // set if the subscription is shared and has QoS 1 or 2
+	presence        string  // where members with QoS 1 or 2 announce themselves, if the subscription is shared and has QoS 0
 	since           uint64  // messages of the log up to this sequence are older than the subscription
 	scan            mqttsession.Scan
 	user            *authn.Identity // whose permissions allowed it
@@ -38,13 +39,14 @@ const (
 // readsLog reports whether the client gets messages of the log directly, rather than through a group. s may be nil.
 func (s *subscription) readsLog() bool { return s != nil && s.QoS > 0 && !s.shared }
 
-// awaitsLogCopy reports whether the client gets the stored copy of m instead of m itself.
-func (s *subscription) awaitsLogCopy(m *wire.Msg) bool {
-	if s.QoS == 0 {
+// awaitsLogCopy reports whether the stored copy of m is delivered instead of m itself. In a group, that goes to a member
+// with QoS 1 or 2 if there is one. a may be nil.
+func (s *subscription) awaitsLogCopy(a *accountState, m *wire.Msg) bool {
+	if s.QoS == 0 && s.presence == "" {
 		return false
 	}
 	qos, _ := mqttwire.PublishedQoS(m.Body[:m.Header])
-	return qos > 0
+	return qos > 0 && (s.QoS > 0 || a.account.Subs.HasLiteral(s.presence, ""))
 }
 
 // logQoS returns the QoS with which a message of the log is sent.
@@ -55,11 +57,17 @@ func (s *subscription) logQoS(m *wire.Msg) byte {
 	return s.QoS
 }
 
+// retainedQoS returns the QoS with which a retained message is sent.
+func (s *subscription) retainedQoS(m *wire.Msg) byte {
+	published, _ := mqttwire.PublishedQoS(m.Body[:m.Header])
+	return min(published, s.QoS)
+}
+
 // hides reports whether plain begins with $, which a leading wildcard does not match.
 func (s *subscription) hides(plain []byte) bool { return s.leadingWildcard && plain[0] == '$' }
 
 func (s *subscription) matches(plain []byte) bool {
-	return subject.Matches(plain, s.subj) || s.parent && string(plain) == strings.TrimSuffix(s.subj, ".>")
+	return subject.Matches(plain, s.subj) || s.parent && subject.Matches(plain, strings.TrimSuffix(s.subj, ".>"))
 }
 
 // appendSubjects appends the one or two subjects that the filter has in a stream.
@@ -100,6 +108,7 @@ type subscriptions struct {
 	conn    *conn
 	list    []*subscription // nil at free indexes
 	logged  int             // how many read the log
+	grouped int             // how many are shared and have QoS 1 or 2
 	noLocal int             // how many have the option "no local"
 	indexes map[string]int  // by filter
 	free    []int
@@ -169,6 +178,9 @@ func (t *subscriptions) handleSubscribe(p mqttwire.Packet) error {
 	var retained []int // indexes of the subscriptions that get retained messages
 	for f := (mqttwire.Filter{}); r.Next(&f); {
 		_, known := t.indexes[string(f.Text)]
+		if c.settings().DowngradeQoS2 {
+			f.QoS = min(f.QoS, 1)
+		}
 		if c.bridge {
 			f.NoLocal, f.RetainAsPublished = !bytes.HasPrefix(f.Text, []byte("$share/")), true
 		}
@@ -207,6 +219,8 @@ func (t *subscriptions) addFilter(f *mqttwire.Filter, id uint32, since uint64) b
 	s.Text = bytes.Clone(f.Text)
 	if c.acct == nil {
 		s.QoS = 0
+	} else if s.shared && s.QoS == 0 {
+		s.presence = groupPrefix + groupName(string(s.Text))
 	}
 	at, known := t.indexes[string(f.Text)]
 	hadQoS := known && t.list[at].QoS > 0
@@ -217,6 +231,10 @@ func (t *subscriptions) addFilter(f *mqttwire.Filter, id uint32, since uint64) b
 		at, t.free = t.free[n-1], t.free[:n-1]
 	} else {
 		at = len(t.list)
+	}
+	if s.QoS == 0 {
+		s.member.leaveGroup()
+		s.member = nil
 	}
 	if s.readsLog() && !hadQoS && !c.session.resuming {
 		s.since = c.log.skipExisting()
@@ -283,6 +301,9 @@ func (t *subscriptions) setIndex(at int, s *subscription) {
 	if at == len(t.list) {
 		t.list = append(t.list, nil)
 	}
+	if t.list[at].readsLog() && !s.readsLog() {
+		t.conn.log.endFilter(string(t.list[at].Text))
+	}
 	t.count(t.list[at], -1)
 	t.count(s, 1)
 	t.list[at] = s
@@ -292,6 +313,8 @@ func (t *subscriptions) setIndex(at int, s *subscription) {
 func (t *subscriptions) count(s *subscription, n int) {
 	if s.readsLog() {
 		t.logged += n
+	} else if s != nil && s.QoS > 0 {
+		t.grouped += n
 	}
 	if s != nil && s.NoLocal {
 		t.noLocal += n
