@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 
 	"dunlin/internal/base/bufpool"
 	"dunlin/internal/base/task"
@@ -43,7 +44,8 @@ type publisher struct {
 	subj       []byte            // of the previous message; points into scratch
 	replies    *sublist.Sub      // for replies to requests with correlation data
 	responses  responseGrant
-	received   [3]uint32 // messages in this batch, by QoS
+	waiting    atomic.Bool // for the leader of a stream; any goroutine may ask
+	received   [3]uint32   // messages in this batch, by QoS
 }
 
 func (p *publisher) handlePublish(packet mqttwire.Packet) error {
@@ -164,7 +166,27 @@ func (p *publisher) publishMessage(m *mqttwire.Message) (mapped []byte, allowed 
 	if len(out.Subject) > subject.LenMax-len(mqttstore.RetainedPrefix) { // a mapping has made it longer
 		return nil, false, errTopicLong
 	}
+	if mqttwire.SparkplugKindOf(out.Subject) == mqttwire.Birth {
+		mapped = bytes.Clone(out.Subject)
+		p.certifyBirth(*m, mapped)
+		return mapped, true, nil
+	}
 	return out.Subject, true, nil // it is empty if a mapping has dropped the message
+}
+
+// certifyBirth publishes and retains the certificate of a Sparkplug birth message, which the client was allowed to publish.
+func (p *publisher) certifyBirth(m mqttwire.Message, subj []byte) {
+	c := p.conn
+	if subj = append([]byte(mqttwire.CertificatePrefix), subj...); len(subj) > subjectMax {
+		return
+	}
+	if m.ID, m.Retain = 0, true; c.acct != nil {
+		p.storeRetained(&m, subj)
+	}
+	var out wire.Msg
+	m.QoS, m.Retain = 0, false
+	out.Compose(nil, subj, nil, m.Header(), m.Payload)
+	c.client.Forward(&out, c.client.Publisher().Lookup(subj))
 }
 
 // appendCorrelation starts the reply subject of a request that has correlation data. See replySink.
@@ -227,7 +249,7 @@ func (p *publisher) needsLog(subj []byte) bool {
 	if p.conn.acct.clustered() {
 		return true
 	}
-	return p.conn.client.Wanted(append(append(p.scratch[len(p.scratch):], mqttstore.RepublishPrefix...), subj...))
+	return !p.conn.client.Publisher().Lookup(append(append(p.scratch[len(p.scratch):], mqttstore.RepublishPrefix...), subj...)).Empty()
 }
 
 // storeRetained stores m as the retained message of its subject. An empty message replaces that and then expires.
@@ -251,7 +273,24 @@ func (p *publisher) forwardToStream(prefix string, subj []byte, kind byte, n uin
 	if fits {
 		p.scratch = p.scratch[:min(len(p.scratch)+len(buf), cap(p.scratch))]
 	}
-	p.conn.client.Forward(&out)
+	p.conn.client.Forward(&out, p.findStream(to))
+}
+
+// findStream returns the subscribers of a subject of the streams. If the leader is changing, it waits for the new one,
+// and the client waits with it.
+func (p *publisher) findStream(subj []byte) *sublist.Hit {
+	c := p.conn
+	pub, inlet := c.client.Publisher(), c.acct.store.InletOf(subj)
+	if !inlet.MustWait() {
+		if hit := pub.Lookup(subj); !inlet.MustWait() { // the leader may have left just before the lookup
+			return hit
+		}
+	}
+	pub.FlushAll()
+	p.waiting.Store(true)
+	inlet.Wait(c.client.Context())
+	p.waiting.Store(false)
+	return pub.Lookup(subj)
 }
 
 // reserveScratch makes room for n bytes, if necessary by delivering the messages in scratch.
