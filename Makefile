@@ -112,7 +112,7 @@ simulate: ## three servers with a stream over SIMTIME (24h) of simulated time, w
 fuzz-server: ## whole servers get odd input from clients, MQTT devices, leaf nodes and archives for ODDTIME (3m) with new seeds; each kind of failure is shown with its seed and the fewest steps
 	$(GO) test -run '^TestOddInput$$' -count 1 -timeout 0 -v ./internal/testkit/serverfuzz -args -odd $(ODDTIME) -odd.first $(SIMSEED) -odd.continue
 
-differ: ## random requests to streams and configurations, played with Dunlin and a real nats-server for DIFFERTIME (3m) with new seeds; any difference is shown with its seed
+differ: ## random requests to streams and configurations, played with Dunlin and a real nats-server for DIFFERTIME (3m) with new seeds; then as long for MQTT, also with mosquitto; any difference is shown with its seed
 	$(GO) -C conformance test -count 1 -timeout 0 -v ./differ -differ $(DIFFERTIME)
 	$(GO) -C conformance test -count 1 -timeout 0 -v ./mqttdiffer -differ $(DIFFERTIME)
 

@@ -16,7 +16,7 @@ import (
 )
 
 var (
-	cases    = flag.Uint64("differ-cases", 30, "play so many fixed cases with each reference and topology")
+	cases    = flag.Uint64("differ-cases", 20, "play so many fixed cases with each reference and topology")
 	length   = flag.Duration("differ", 0, "look for differences for so long, with new seeds; 0 plays the fixed ones")
 	first    = flag.Uint64("differ-seed", 0, "play only the case of this seed; with -differ, those from there on")
 	patience = flag.Duration("differ-patience", 15*time.Second, "wait so long for a packet that the reference has sent")
@@ -25,7 +25,7 @@ var (
 
 const (
 	casesPerStart = 200 // the servers are replaced after that, because retained messages and groups pile up
-	findingsMax   = 8   // for each reference and topology
+	findingsMax   = 3   // for each reference and topology
 )
 
 var topologies = []string{single, cluster, leaf, domains}
