@@ -121,6 +121,11 @@ func (d *difference) String() string {
 	return b.String()
 }
 
+// onlyMissing reports whether Dunlin has sent less than the reference, and nothing else.
+func (d *difference) onlyMissing() bool {
+	return len(d.got) < len(d.want) && len(subtract(d.got, d.want)) == 0
+}
+
 var packetName = regexp.MustCompile(`gets (\w+)`)
 
 // signature returns the same text for differences that may have the same cause.

@@ -6,7 +6,8 @@
 // as one server, as a cluster and as a hub with a leaf node, with clients on random servers, and has to send the same.
 //
 // No step waits for time to pass. It waits for the recorded packets, and then for a barrier, after which the servers
-// have nothing more to send. A difference only counts if it occurs again when both servers repeat the case.
+// have nothing more to send. A difference only counts if it occurs again when both servers repeat the case. With new
+// seeds, a packet that is missing once counts too, because the fault may depend on one of the server's timers.
 //
 // The comparison leaves open what the standard does: packet ids, the order between topics, which member of a group gets
 // a message, and how many copies overlapping filters get. testdata/deviations.txt has every other exception.

@@ -120,6 +120,9 @@ func (s *search) playSome() {
 		case found.repeats:
 			s.findings++
 			s.t.Errorf("seed %d\n%s", seed, found)
+		case *length != 0 && found.onlyMissing():
+			s.findings++
+			s.t.Errorf("seed %d lacked a packet, but not every time; look for a timer or a race\n%s", seed, found)
 		default:
 			s.t.Logf("seed %d differed, but not every time\n%s", seed, found)
 		}
