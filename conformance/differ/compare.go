@@ -30,7 +30,7 @@ func (d Difference) String() string {
 // signature returns the same text for differences that probably have the same cause.
 func (d Difference) signature() string {
 	if d.Path == ".arrived" { // which contains every message
-		return d.Kind + d.Path
+		return fmt.Sprint(d.Kind, d.Path, d.Ref == "[]", d.Own == "[]")
 	}
 	return digits.ReplaceAllString(d.String(), "#")
 }
@@ -68,6 +68,9 @@ func masked(key string, v any) any {
 	case map[string]any:
 		delete(v, "idle_reason") // exists only in Dunlin, like the next one
 		delete(v, "oldest_unacked")
+		if cluster, ok := v["cluster"].(object); ok {
+			v["cluster"] = withoutPeers(cluster, v["stream_name"] != nil)
+		}
 		for k, inner := range v {
 			v[k] = masked(k, inner)
 		}
@@ -98,6 +101,16 @@ func masked(key string, v any) any {
 		}
 	}
 	return v
+}
+
+// withoutPeers removes the names of the servers that have a stream or a consumer, which are chosen at random. In Dunlin, a
+// consumer has the replicas of its stream.
+func withoutPeers(cluster object, consumer bool) object {
+	if consumer {
+		return object{"name": cluster["name"]}
+	}
+	followers, _ := cluster["replicas"].([]any)
+	return object{"name": cluster["name"], "followers": len(followers)}
 }
 
 // sortedHeader sorts a block of headers, because the client writes them in any order.
@@ -139,6 +152,7 @@ var (
 	route  = regexp.MustCompile(`\b_R_\.[\w.]+`)                                                     // a reply subject that leads back into another account
 	trip   = regexp.MustCompile(`("(?:rtt|id)":)\d+`)                                                // in Nats-Request-Info
 	copier = regexp.MustCompile(`(\$JS\.[MS]\.|JS_(?:MIRROR|SRC)_|Nats-Stream-Source: \S+:)\w{8}\b`) // of mirrors and sources
+	patch  = regexp.MustCompile(`\b(2\.\d\d)\.\d+\b`)                                                // so that any release of the same series can be the reference
 	unique = regexp.MustCompile(`\b[A-Za-z0-9]{22}\b`)
 )
 
@@ -156,6 +170,7 @@ func moments(text string) string {
 		}
 		return s
 	})
+	text = patch.ReplaceAllString(text, "$1")
 	text = route.ReplaceAllString(text, "<reply>")
 	text = trip.ReplaceAllString(text, "$1<number>")
 	text = copier.ReplaceAllString(text, "$1<id>")
@@ -216,14 +231,10 @@ func walk(path string, a, b any, differ func(string, any, any)) {
 	case []any:
 		y, ok := b.([]any)
 		if ok && path == ".arrived" {
-			only := func(a, b []any) []any {
-				return slices.DeleteFunc(slices.Clone(a), func(v any) bool { return slices.Contains(b, v) })
-			}
-			if x, y = only(x, y), only(y, x); len(x)+len(y) > 0 {
+			if x, y = surplus(x, y), surplus(y, x); len(x)+len(y) > 0 {
 				differ(path, x, y)
-				return
 			}
-			x, y = a.([]any), b.([]any)
+			return
 		}
 		if !ok || len(x) != len(y) {
 			break
@@ -236,6 +247,17 @@ func walk(path string, a, b any, differ func(string, any, any)) {
 	if !reflect.DeepEqual(a, b) {
 		differ(path, a, b)
 	}
+}
+
+// surplus returns the elements that a has more often than b.
+func surplus(a, b []any) []any {
+	a = slices.Clone(a)
+	for _, v := range b {
+		if i := slices.Index(a, v); i >= 0 {
+			a = slices.Delete(a, i, i+1)
+		}
+	}
+	return a
 }
 
 // show formats v as JSON.

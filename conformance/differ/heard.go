@@ -10,6 +10,7 @@ import (
 
 // heard collects the messages that streams republish and consumers push.
 type heard struct {
+	conn *nats.Conn
 	subs []*nats.Subscription
 	got  []string
 }
@@ -17,7 +18,7 @@ type heard struct {
 // listen subscribes to the subjects that the generator uses as destinations. nats-server does not push to a subscriber
 // that only has a wildcard.
 func listen(conn *nats.Conn) (*heard, error) {
-	h := &heard{}
+	h := &heard{conn: conn}
 	for _, subject := range []string{"d.1", "d.2", "t.>", "t", "$JS.EVENT.ADVISORY.CONSUMER.>", "$JS.EVENT.ADVISORY.STREAM.>"} {
 		sub, err := conn.SubscribeSync(subject)
 		if err != nil {
@@ -29,8 +30,8 @@ func listen(conn *nats.Conn) (*heard, error) {
 }
 
 // list returns all messages so far, in any order.
-func (h *heard) list(conn *nats.Conn) any {
-	_ = conn.Flush() // missing messages appear as a difference
+func (h *heard) list() any {
+	_ = h.conn.Flush() // missing messages appear as a difference
 	for _, sub := range h.subs {
 		for n, _, err := sub.Pending(); n > 0 && err == nil; n, _, err = sub.Pending() {
 			m, err := sub.NextMsg(answerWithin)
@@ -38,7 +39,8 @@ func (h *heard) list(conn *nats.Conn) any {
 				break
 			}
 			// The servers create and remove the consumers of mirrors and sources at different times.
-			if m.Header.Get("Status") == "" && !strings.Contains(m.Subject, ".JS_") {
+			// Elections are a matter of chance.
+			if m.Header.Get("Status") == "" && !strings.Contains(m.Subject, ".JS_") && !strings.Contains(m.Subject, ".LEADER_ELECTED.") {
 				h.got = append(h.got, fmt.Sprintf("%s %s %s", m.Subject, moments(m.Reply), show(answer(m))))
 			}
 		}

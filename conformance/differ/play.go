@@ -14,8 +14,7 @@ import (
 )
 
 const (
-	answerWithin  = time.Second // after that, there is none
-	pullWithin    = time.Second
+	answerWithin  = time.Second     // after that, there is none
 	settleWithin  = 2 * time.Second // for mirrors, sources and timers to finish
 	hurriedWithin = 300 * time.Millisecond
 	partsTries    = 200 // random selections of the parts of a request with more than two mistakes
@@ -23,7 +22,7 @@ const (
 
 // player runs cases on both servers, one after the other.
 type player struct {
-	conns    [2]*nats.Conn
+	conns    [2]requester
 	pulled   [2][]*nats.Msg
 	heard    [2]*heard
 	known    []*Deviation
@@ -31,6 +30,24 @@ type player struct {
 	apart    bool // the servers have done different things
 	created  bool // the last step has created a stream
 	compared int  // identical responses
+}
+
+// requester is a client, and how long it waits for an answer.
+type requester struct {
+	*nats.Conn
+	patience time.Duration
+	domain   string // if set, API requests name it
+}
+
+// direct returns the requester for a client of a single server.
+func direct(conn *nats.Conn) requester { return requester{Conn: conn, patience: answerWithin} }
+
+func (r requester) addressed(m *nats.Msg) *nats.Msg {
+	rest, isAPI := strings.CutPrefix(m.Subject, "$JS.API.")
+	if !isAPI || r.domain == "" {
+		return m
+	}
+	return &nats.Msg{Subject: "$JS." + r.domain + ".API." + rest, Reply: m.Reply, Header: m.Header, Data: m.Data}
 }
 
 // hurry shortens the waits while searching for a smaller case. The result is then repeated with normal waits.
@@ -72,21 +89,29 @@ func (p *player) playOnce(c Case) ([]Difference, error) {
 		return nil, err
 	}
 	for i := range c {
-		found := p.step(&c[i])
-		fresh, apart := p.sift(found)
-		if len(fresh) > 0 && explained(p.known, c[:i+1], found) {
-			fresh, apart = nil, true
-		}
-		if len(fresh) > 0 {
-			fresh[0].Step = i
+		if fresh := p.judge(c[:i+1], p.step(&c[i])); len(fresh) > 0 || p.apart {
 			return fresh, nil
 		}
-		if p.apart = p.apart || apart || p.created && copiedBy(c[:i], &c[i]); p.apart {
-			return nil, nil // from here on, the servers are in different states
-		}
-		p.compared++
 	}
 	return nil, nil
+}
+
+// judge returns those differences of the last step that are not known. It sets apart if the servers are in different
+// states from here on.
+func (p *player) judge(steps Case, found []Difference) []Difference {
+	last := len(steps) - 1
+	fresh, apart := p.sift(found)
+	if len(fresh) > 0 && explained(p.known, steps, found) {
+		fresh, apart = nil, true
+	}
+	if len(fresh) > 0 {
+		fresh[0].Step = last
+		return fresh
+	}
+	if p.apart = p.apart || apart || p.created && copiedBy(steps[:last], &steps[last]); !p.apart {
+		p.compared++
+	}
+	return nil
 }
 
 // copiedBy reports whether earlier steps ask for a mirror or source of the stream that create names. Each server then
@@ -116,7 +141,7 @@ func (p *player) sift(found []Difference) (fresh []Difference, apart bool) {
 }
 
 // both does the same on both servers at the same time.
-func (p *player) both(do func(side int, conn *nats.Conn) any) (ref, own any) {
+func (p *player) both(do func(side int, conn requester) any) (ref, own any) {
 	var results [2]any
 	var done sync.WaitGroup
 	for side, conn := range p.conns {
@@ -132,7 +157,7 @@ func (p *player) step(s *Step) []Difference {
 		time.Sleep(time.Duration(s.Batch) * time.Millisecond)
 		return p.settled()
 	}
-	ref, own := p.both(func(side int, conn *nats.Conn) any {
+	ref, own := p.both(func(side int, conn requester) any {
 		switch s.Verb {
 		case pull:
 			return p.pull(side, conn, s)
@@ -200,7 +225,7 @@ func (p *player) otherMistake(s *Step, found []Difference) bool {
 
 // agreed reports whether both refuse the request for a reason that one of them gave before.
 func (p *player) agreed(s *Step, before Difference) bool {
-	ref, own := p.both(func(_ int, conn *nats.Conn) any { return request(conn, message(s)) })
+	ref, own := p.both(func(_ int, conn requester) any { return request(conn, message(s)) })
 	text := refusal(ref)
 	return text == refusal(own) && (text == before.Ref || text == before.Own)
 }
@@ -216,8 +241,8 @@ func message(s *Step) *nats.Msg {
 	return m
 }
 
-func request(conn *nats.Conn, m *nats.Msg) any {
-	reply, err := conn.RequestMsg(m, answerWithin)
+func request(conn requester, m *nats.Msg) any {
+	reply, err := conn.RequestMsg(conn.addressed(m), conn.patience)
 	switch {
 	case errors.Is(err, nats.ErrNoResponders):
 		return object{"none": "has no responders"}
@@ -230,7 +255,7 @@ func request(conn *nats.Conn, m *nats.Msg) any {
 }
 
 // pull returns the messages that a consumer sends, and the final status.
-func (p *player) pull(side int, conn *nats.Conn, s *Step) any {
+func (p *player) pull(side int, conn requester, s *Step) any {
 	inbox := conn.NewInbox()
 	sub, err := conn.SubscribeSync(inbox)
 	if err != nil {
@@ -239,11 +264,11 @@ func (p *player) pull(side int, conn *nats.Conn, s *Step) any {
 	defer func() { _ = sub.Unsubscribe() }() // the connection may be closed
 	m := message(s)
 	m.Reply = inbox
-	if err := conn.PublishMsg(m); err != nil {
+	if err := conn.PublishMsg(conn.addressed(m)); err != nil {
 		return object{"none": "fails: " + err.Error()}
 	}
 	var got []any
-	end := time.Now().Add(pullWithin)
+	end := time.Now().Add(conn.patience)
 	for count := 0; count < s.Batch; {
 		m, err := sub.NextMsg(time.Until(end))
 		if err != nil {
@@ -267,9 +292,9 @@ func (p *player) pull(side int, conn *nats.Conn, s *Step) any {
 func (p *player) settled() []Difference {
 	end := time.Now().Add(p.settle)
 	for pause := 5 * time.Millisecond; ; pause *= 2 {
-		ref, own := p.both(func(side int, conn *nats.Conn) any {
+		ref, own := p.both(func(side int, conn requester) any {
 			all := stored(conn)
-			all["arrived"] = p.heard[side].list(conn)
+			all["arrived"] = p.heard[side].list()
 			return all
 		})
 		found := compare("look", ref, own)
@@ -281,7 +306,7 @@ func (p *player) settled() []Difference {
 }
 
 // stored returns all streams, messages and consumers of an account.
-func stored(conn *nats.Conn) object {
+func stored(conn requester) object {
 	all := object{}
 	for _, name := range streams(conn) {
 		info := request(conn, &nats.Msg{Subject: "$JS.API.STREAM.INFO." + name, Data: []byte(`{"deleted_details":true,"subjects_filter":">"}`)})
@@ -306,8 +331,8 @@ func bounds(info any) (first, last uint64) {
 	return max(1, uint64(from)), uint64(to)
 }
 
-func streams(conn *nats.Conn) []string {
-	reply, err := conn.Request("$JS.API.STREAM.NAMES", nil, answerWithin)
+func streams(conn requester) []string {
+	reply, err := conn.RequestMsg(conn.addressed(nats.NewMsg("$JS.API.STREAM.NAMES")), conn.patience)
 	if err != nil {
 		return nil
 	}
@@ -324,7 +349,7 @@ func (p *player) clean() error {
 	for side, conn := range p.conns {
 		if p.heard[side] == nil {
 			var err error
-			if p.heard[side], err = listen(conn); err != nil {
+			if p.heard[side], err = listen(conn.Conn); err != nil {
 				return err
 			}
 		}
@@ -338,7 +363,7 @@ func (p *player) clean() error {
 		if left := streams(conn); len(left) > 0 {
 			return fmt.Errorf("%s: streams %q cannot be deleted", sideNames[side], left)
 		}
-		p.heard[side].list(conn)
+		p.heard[side].list()
 		p.heard[side].got = nil
 	}
 	return nil

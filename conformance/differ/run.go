@@ -28,6 +28,7 @@ type Finding struct {
 	Seed        uint64
 	Case        Case // reduced as far as possible
 	Differences []Difference
+	Replay      string // the command that plays the case again, if the seed is not enough
 }
 
 // shownMax is how many differences of one case are shown.
@@ -35,6 +36,9 @@ const shownMax = 8
 
 func (f Finding) String() string {
 	text := fmt.Sprintf("seed %d\n%s", f.Seed, f.Case)
+	if f.Replay != "" {
+		text = fmt.Sprintf("%s\n%s", f.Replay, f.Case)
+	}
 	for i, d := range f.Differences {
 		if i == shownMax {
 			return text + fmt.Sprintf("  and %d more\n", len(f.Differences)-i)
@@ -73,7 +77,7 @@ func (r *Run) Streams(ctx context.Context) (Result, error) {
 		if err != nil {
 			return err
 		}
-		return r.work(&player{conns: conns, known: r.Known}, Generate)
+		return r.work(&player{conns: [2]requester{direct(conns[theirs]), direct(conns[ours])}, known: r.Known}, Generate)
 	})
 	if text := pair.Crashed(); text != "" {
 		return result, fmt.Errorf("a server ended: %s", text)

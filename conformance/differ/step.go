@@ -20,6 +20,9 @@ type Step struct {
 	User    string
 	Queue   string
 	Answers bool // the subscriber answers requests
+
+	Server   string // in a topology, the one to which the client connects
+	Declares *declaration
 }
 
 type verb uint8
@@ -34,6 +37,11 @@ const (
 	subscribe // the subscription stays
 	publish   // all subscribers report what they receive
 	demand    // publishes with a reply subject
+
+	declare     // adds to the accounts with which the servers of a topology start
+	unsubscribe // ends a subscription
+	disconnect  // closes a client
+	gather      // compares the messages that have arrived since the last time
 )
 
 // Case is a sequence of steps.
@@ -65,6 +73,23 @@ func encoded(v any) []byte {
 
 // String returns the step in the syntax of this module's scripts.
 func (s *Step) String() string {
+	if s.Server != "" && s.usesStreams() {
+		return s.who() + ": " + s.action()
+	}
+	return s.action()
+}
+
+func (s *Step) usesStreams() bool { return s.Verb < serve }
+
+// who names the client of a step.
+func (s *Step) who() string {
+	if s.Server == "" {
+		return s.User
+	}
+	return s.User + " on " + s.Server
+}
+
+func (s *Step) action() string {
 	switch s.Verb {
 	case look:
 		return "look"
@@ -89,14 +114,22 @@ func (s *Step) client() string {
 	switch {
 	case s.Verb == serve:
 		return "serve " + string(s.payload())
+	case s.Verb == declare:
+		return s.Declares.describe(s)
+	case s.Verb == gather:
+		return "gather"
+	case s.Verb == unsubscribe:
+		return s.who() + " unsubscribes from " + s.Subject
+	case s.Verb == disconnect:
+		return s.who() + " disconnects"
 	case s.Verb == publish:
-		return s.User + " publishes to " + s.Subject
+		return s.who() + " publishes to " + s.Subject + " " + string(s.payload())
 	case s.Verb == demand:
-		return s.User + " requests " + s.Subject
+		return s.who() + " requests " + s.Subject + " " + string(s.payload())
 	case s.Answers:
-		return s.User + " answers " + s.Subject + " " + s.Queue
+		return s.who() + " answers " + s.Subject + " " + s.Queue
 	}
-	return s.User + " subscribes to " + s.Subject + " " + s.Queue
+	return s.who() + " subscribes to " + s.Subject + " " + s.Queue
 }
 
 func (c Case) String() string {
@@ -118,6 +151,8 @@ func (s *Step) kind() string {
 		return "pull"
 	case serve:
 		return "configuration"
+	case declare, unsubscribe, disconnect, gather:
+		return "messages"
 	case subscribe, publish, demand:
 		return [...]string{"subscribe", "publish", "request"}[s.Verb-subscribe]
 	}

@@ -163,16 +163,16 @@ func playOne(conn *nats.Conn, c Case) error {
 		case look:
 			time.Sleep(time.Duration(s.Batch) * time.Millisecond) // events in this time are part of the case
 		case pull:
-			p.pull(ours, conn, s)
+			p.pull(ours, direct(conn), s)
 		case ack:
 			if n := len(p.pulled[ours]); n > 0 {
-				request(conn, &nats.Msg{Subject: p.pulled[ours][s.Nth%n].Reply, Data: s.payload()})
+				request(direct(conn), &nats.Msg{Subject: p.pulled[ours][s.Nth%n].Reply, Data: s.payload()})
 			}
 		default:
-			request(conn, message(s))
+			request(direct(conn), message(s))
 		}
 	}
-	for _, name := range streams(conn) {
+	for _, name := range streams(direct(conn)) {
 		for key, m := range kept(conn) {
 			message, _ := m.(object)["message"].(object)
 			hdrs, _ := message["hdrs"].(string)
@@ -181,7 +181,7 @@ func playOne(conn *nats.Conn, c Case) error {
 				return fmt.Errorf("headers of %s: %w", key, err)
 			}
 			if bytes.Contains(block, []byte("Nats-Schedule: ")) {
-				request(conn, &nats.Msg{Subject: "$JS.API.STREAM.MSG.DELETE." + name, Data: fmt.Appendf(nil, `{"seq":%v,"no_erase":true}`, message["seq"])})
+				request(direct(conn), &nats.Msg{Subject: "$JS.API.STREAM.MSG.DELETE." + name, Data: fmt.Appendf(nil, `{"seq":%v,"no_erase":true}`, message["seq"])})
 			}
 		}
 	}
@@ -205,7 +205,7 @@ func kept(conn *nats.Conn) object {
 		}
 		return lasting(v)
 	}
-	for _, name := range streams(conn) {
+	for _, name := range streams(direct(conn)) {
 		info := get("$JS.API.STREAM.INFO."+name, `{"deleted_details":true,"subjects_filter":">"}`)
 		if config, ok := info.(object)["config"].(object); ok && config["storage"] == "memory" {
 			continue

@@ -80,6 +80,23 @@ func UserJWT(account, name, claims string) (string, error) {
 	return c.Encode(signer)
 }
 
+// ActivationJWT returns the token with which an account may import a private export of another one.
+func ActivationJWT(exporter, importer, claims string) (string, error) {
+	signer, err := keyOf(nkeys.PrefixByteAccount, exporter)
+	if err != nil {
+		return "", err
+	}
+	id, err := PublicAccount(importer)
+	if err != nil {
+		return "", err
+	}
+	c := jwt.NewActivationClaims(id)
+	if err := change(&c.Activation, claims); err != nil {
+		return "", fmt.Errorf("claims of an activation for %s: %w", importer, err)
+	}
+	return c.Encode(signer)
+}
+
 // accountKey matches A(NAME), which stands for the public key of an account in claims.
 var accountKey = regexp.MustCompile(`A\((\w+)\)`)
 
