@@ -1,6 +1,7 @@
 package differ
 
 import (
+	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -24,9 +25,13 @@ type audience struct {
 // member is a subscription of an audience.
 type member struct {
 	*nats.Subscription
-	step Step
-	conn *nats.Conn
+	step  Step
+	conn  *nats.Conn
+	inbox chan *nats.Msg
 }
+
+// inboxSize is far more than a subscriber gets between two barriers, including their markers.
+const inboxSize = 2048
 
 // answersMax is how often an answer may be answered in turn.
 const answersMax = 6
@@ -94,8 +99,9 @@ func (a *audience) act(s *Step) (err error) {
 }
 
 func (a *audience) subscribe(conn *nats.Conn, s Step) error {
-	sub, err := conn.QueueSubscribeSync(s.Subject, s.Queue)
-	a.members = append(a.members, &member{Subscription: sub, step: s, conn: conn})
+	inbox := make(chan *nats.Msg, inboxSize)
+	sub, err := conn.ChanQueueSubscribe(s.Subject, s.Queue, inbox)
+	a.members = append(a.members, &member{Subscription: sub, step: s, conn: conn, inbox: inbox})
 	return err
 }
 
@@ -155,23 +161,42 @@ func (a *audience) flush() error {
 }
 
 func (a *audience) receive(to *member) (answered bool) {
-	for n, _, err := to.Pending(); n > 0 && err == nil; n, _, err = to.Pending() {
-		m, err := to.NextMsg(answerWithin)
-		if err != nil {
-			break
+	for len(to.inbox) > 0 {
+		m := <-to.inbox
+		if m.Header.Get("Status") == "503" { // any subscription of the client that matches may get it
+			a.got = append(a.got, to.step.who()+" has no responders for "+m.Subject)
+			continue
 		}
 		if isMarker(m) || strings.HasPrefix(m.Subject, "$SYS.") {
 			continue
 		}
 		header, _ := answer(&nats.Msg{Header: m.Header}).(object)["header"].(object)
+		if header[requestInfo] != nil && a.barrier.deployment.topology.hasLeaves() {
+			header[requestInfo] = requesterAccount(m)
+		}
 		text := fmt.Sprintf("%s got (%s) %s %s %v", a.label(to, m), m.Data, moments(m.Subject), moments(m.Reply), header)
-		a.got = append(a.got, a.tenant.labels.Replace(strings.NewReplacer(`"`, "", " map[]", "").Replace(text)))
+		a.got = append(a.got, a.tenant.labels.Replace(plain.Replace(text)))
 		if to.step.Answers && m.Reply != "" {
 			answered = to.conn.Publish(m.Reply, fmt.Appendf(nil, "answer to %s.", m.Data)) == nil
 		}
 	}
 	return answered
 }
+
+const requestInfo = "Nats-Request-Info"
+
+// requesterAccount returns the part of a request's description that is the same behind a leaf node connection. Dunlin
+// does not pass on the other side's claims; nats-server only corrects the account, and only if there is a reply subject.
+func requesterAccount(m *nats.Msg) string {
+	var who struct{ Acc string }
+	if m.Reply == "" || json.Unmarshal([]byte(m.Header.Get(requestInfo)), &who) != nil {
+		return "?"
+	}
+	return who.Acc
+}
+
+// plain makes the description of a message easier to read.
+var plain = strings.NewReplacer(`"`, "", " map[]", "")
 
 // label names a subscriber. Any member of a queue group may get a message, but those near the publisher come first.
 func (a *audience) label(to *member, m *nats.Msg) string {
@@ -181,9 +206,9 @@ func (a *audience) label(to *member, m *nats.Msg) string {
 	}
 	t := a.barrier.deployment.topology
 	if _, origin, _ := strings.Cut(string(m.Data), " from "); t.location(origin) == t.location(s.Server) {
-		return "a near member of " + s.User[:1] + "'s " + s.Queue
+		return "a near member of " + s.Queue
 	}
-	return "a member of " + s.User[:1] + "'s " + s.Queue
+	return "a member of " + s.Queue
 }
 
 func (a *audience) lastErrors() any {

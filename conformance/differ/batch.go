@@ -146,6 +146,7 @@ func (b *batch) playStreams(n *tenant) outcome {
 	}); errs != [2]error{} {
 		return outcome{found: failure(len(n.steps)-1, errs)}
 	}
+	p.heard[theirs].replicated, p.heard[ours].replicated = true, true
 	spread := false
 	for i := range n.steps {
 		s := &n.steps[i]

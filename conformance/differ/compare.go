@@ -44,6 +44,10 @@ func answer(m *nats.Msg) any {
 		header := object{}
 		for key, values := range m.Header {
 			header[key] = masked(key, strings.Join(values, " + "))
+			var fields object
+			if key == requestInfo && len(values) == 1 && json.Unmarshal([]byte(values[0]), &fields) == nil {
+				header[key] = masked(key, show(fields)) // in sorted order
+			}
 		}
 		out["header"] = header
 	}
@@ -81,6 +85,9 @@ func masked(key string, v any) any {
 		if key == "consumers" { // those of mirrors and sources are sorted by names that differ
 			slices.SortStableFunc(v, func(a, b any) int { return strings.Compare(identity(a), identity(b)) })
 		}
+		if key == "alternates" { // those in one cluster have no fixed order
+			slices.SortFunc(v, func(a, b any) int { return strings.Compare(show(a), show(b)) })
+		}
 		if key == "sources" { // in nats-server, they have no fixed order
 			slices.SortFunc(v, func(a, b any) int { return strings.Compare(origin(a), origin(b)) })
 		}
@@ -109,8 +116,8 @@ func withoutPeers(cluster object, consumer bool) object {
 	if consumer {
 		return object{"name": cluster["name"]}
 	}
-	followers, _ := cluster["replicas"].([]any)
-	return object{"name": cluster["name"], "followers": len(followers)}
+	peers, _ := cluster["replicas"].([]any)
+	return object{"name": cluster["name"], "followers": len(peers)}
 }
 
 // sortedHeader sorts a block of headers, because the client writes them in any order.
@@ -153,6 +160,7 @@ var (
 	trip   = regexp.MustCompile(`("(?:rtt|id)":)\d+`)                                                // in Nats-Request-Info
 	copier = regexp.MustCompile(`(\$JS\.[MS]\.|JS_(?:MIRROR|SRC)_|Nats-Stream-Source: \S+:)\w{8}\b`) // of mirrors and sources
 	patch  = regexp.MustCompile(`\b(2\.\d\d)\.\d+\b`)                                                // so that any release of the same series can be the reference
+	token  = regexp.MustCompile(`\beyJ[\w.-]+`)
 	unique = regexp.MustCompile(`\b[A-Za-z0-9]{22}\b`)
 )
 
@@ -170,6 +178,7 @@ func moments(text string) string {
 		}
 		return s
 	})
+	text = token.ReplaceAllString(text, "<jwt>")
 	text = patch.ReplaceAllString(text, "$1")
 	text = route.ReplaceAllString(text, "<reply>")
 	text = trip.ReplaceAllString(text, "$1<number>")

@@ -37,7 +37,7 @@ type ports struct{ client, http, route, gateway, leaf int }
 
 // start returns when all servers are connected. Call stop even if it fails.
 func (d *deployment) start(ctx context.Context) (err error) {
-	if d.dir, err = os.MkdirTemp("", "differ"); err != nil {
+	if d.dir, err = os.MkdirTemp(scratch(), "differ"); err != nil {
 		return fmt.Errorf("directory for servers: %w", err)
 	}
 	d.ports, d.servers = map[string]ports{}, map[string]*target.Server{}
@@ -70,6 +70,14 @@ func (d *deployment) start(ctx context.Context) (err error) {
 		return fmt.Errorf("%s as %s: %w\n%s", d.binary.Name, d.topology.Name, err, d.logs())
 	}
 	return nil
+}
+
+// scratch returns a directory in memory if there is one, so that a busy disk cannot delay Dunlin's syncs.
+func scratch() string {
+	if info, err := os.Stat("/dev/shm"); err == nil && info.IsDir() {
+		return "/dev/shm"
+	}
+	return os.TempDir()
 }
 
 func (d *deployment) stop() {
@@ -254,7 +262,7 @@ func (d *deployment) connect(u *user, server string) (*nats.Conn, error) {
 	if d.topology.operator {
 		login = nats.UserCredentialBytes(u.credentials)
 	}
-	conn, err := nats.Connect("nats://"+address(d.ports[server].client), login, nats.NoReconnect(), nats.Timeout(30*time.Second),
+	conn, err := nats.Connect("nats://"+address(d.ports[server].client), login, nats.NoReconnect(), nats.SyncQueueLen(inboxSize), nats.Timeout(30*time.Second),
 		nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}))
 	if err != nil {
 		return nil, fmt.Errorf("connect to %s: %w", server, err)

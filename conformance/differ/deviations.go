@@ -18,7 +18,18 @@ type Deviation struct {
 }
 
 // ReadDeviations reads lines of the form "PATTERN  # REASON" or "PATTERN  after  STEPS  # REASON".
-func ReadDeviations(path string) ([]*Deviation, error) {
+func ReadDeviations(paths ...string) (all []*Deviation, err error) {
+	for _, path := range paths {
+		more, err := readDeviations(path)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, more...)
+	}
+	return all, nil
+}
+
+func readDeviations(path string) ([]*Deviation, error) {
 	data, err := os.ReadFile(path)
 	if err != nil {
 		return nil, fmt.Errorf("known deviations: %w", err)

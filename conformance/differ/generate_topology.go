@@ -217,8 +217,9 @@ func (m *planner) subscribe() {
 	s := m.client()
 	s.Verb, s.Answers = subscribe, m.chance(50)
 	if m.chance(30) {
-		// Its members must behave identically, because any of them may get a message.
-		s.User, s.Queue, s.Answers = s.User[:1]+"0", "q", true
+		// Its members must behave identically, because any of them may get a message. Each account has its own name for
+		// it: across a stream import, nats-server makes one group of those with the same name.
+		s.User, s.Queue, s.Answers = s.User[:1]+"0", "q"+s.User[:1], true
 	}
 	if _, limited := m.allowed[s.User]; limited || m.chance(40) {
 		s.Subject = m.readable(s.User)

@@ -13,6 +13,8 @@ type heard struct {
 	conn *nats.Conn
 	subs []*nats.Subscription
 	got  []string
+	// replicated is set if each replica of nats-server may send the same advisory. It then counts once.
+	replicated bool
 }
 
 // listen subscribes to the subjects that the generator uses as destinations. nats-server does not push to a subscriber
@@ -47,8 +49,10 @@ func (h *heard) list() any {
 	}
 	slices.Sort(h.got)
 	list := []any{}
-	for _, text := range h.got {
-		list = append(list, text)
+	for i, text := range h.got {
+		if repeated := i > 0 && text == h.got[i-1]; !repeated || !h.replicated || !strings.HasPrefix(text, "$JS.EVENT.") {
+			list = append(list, text)
+		}
 	}
 	return list
 }

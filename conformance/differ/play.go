@@ -177,6 +177,9 @@ func (p *player) step(s *Step) []Difference {
 			delete(body, "mirror")
 			delete(body, "sources")
 			p.created = s.kind() == "STREAM.CREATE"
+			if s.kind() == "STREAM.UPDATE" { // replicas may still be coming and going
+				delete(body, "cluster")
+			}
 		}
 	}
 	found := compare(s.kind(), ref, own)

@@ -29,7 +29,7 @@ func TestTopologies(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	known, err := ReadDeviations("testdata/deviations.txt")
+	known, err := ReadDeviations("testdata/deviations.txt", "testdata/topologies.txt")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -73,14 +73,14 @@ func search(t *testing.T, s *Search, seeds uint64, generate func(uint64) Case) {
 			t.Fatalf("seeds from %d on, played again: %v", batch[0].Seed, err)
 		}
 		for _, f := range unsteady {
-			t.Logf("not every time: seed %d: %.600s", f.Seed, f.Differences[0])
+			t.Logf("not every time: %s seed %d: %.600s", t.Name(), f.Seed, f.Differences[0])
 		}
 		confirmed = append(confirmed, steady...)
 	}
 	if total.Compared == 0 {
 		t.Error("nothing was compared")
 	}
-	t.Logf("%d cases, %d steps were the same", total.Cases, total.Compared)
+	t.Logf("%s: %d cases, %d steps were the same", t.Name(), total.Cases, total.Compared)
 	report(t, s, confirmed)
 }
 
