@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"dunlin/internal/core/claims"
-	"dunlin/internal/core/perm"
 )
 
 // Callout makes a service decide who clients are.
@@ -27,6 +26,9 @@ type Callout struct {
 
 // CalloutSubject is the subject of requests to the service. Only servers may publish to it.
 const CalloutSubject = "$SYS.REQ.USER.AUTH"
+
+// CalloutInbox begins the reply subjects of requests to the service.
+const CalloutInbox = "$SYS._INBOX."
 
 // Question is a request to a service.
 type Question struct {
@@ -111,7 +113,7 @@ func (a *Authenticator) byService(ctx context.Context, req *Request, proxy strin
 		return nil, err
 	}
 	id.issuer = c.Issuer
-	return a.guard(id, c.account())
+	return c.confine(id)
 }
 
 // checkProxy applies proxy_required to a client that the service decides about: that of the authorization block, and
@@ -164,7 +166,10 @@ func (a *Authenticator) bySignedService(ctx context.Context, shown *Identity, re
 	if id.unnamed != "" && shown.Signed.Text != a.sentinel { // the JWT may be all that the service has looked at
 		id.unnamed = "callout-jwt:" + shown.User + "#" + req.User
 	}
-	return a.guard(id, acc.Subject)
+	if target.Authorization.IsEnabled() {
+		return restrict(id, confined)
+	}
+	return id, nil
 }
 
 func (a *Authenticator) question(ctx context.Context, q *Question) (*claims.User, string, error) {
@@ -209,37 +214,6 @@ func admitAlone(u *claims.User, req *Request, proxy string) (*Identity, error) {
 	}, nil
 }
 
-// guard prevents users of the service's account from publishing what only servers may.
-func (a *Authenticator) guard(id *Identity, account string) (*Identity, error) {
-	if id.Account != account {
-		return id, nil
-	}
-	p := guarded(id.RawPermissions)
-	set, err := perm.Compile(p)
-	if err != nil {
-		return nil, refuse(ErrAuthorization, quoted("User", id.User), err.Error())
-	}
-	c := *id
-	c.RawPermissions, c.Permissions = p, set
-	return &c, nil
-}
-
-func guarded(p *perm.Permissions) *perm.Permissions {
-	var out perm.Permissions
-	if p != nil {
-		out = *p
-	}
-	var publish perm.Subjects
-	if out.Publish != nil {
-		publish = *out.Publish
-	}
-	if !slices.Contains(publish.Deny, CalloutSubject) {
-		publish.Deny = append(slices.Clone(publish.Deny), CalloutSubject)
-	}
-	out.Publish = &publish
-	return &out
-}
-
 // renewAnswered checks a connection that the service has accepted again. As long as the service is the same, it is not
 // asked again.
 func (a *Authenticator) renewAnswered(old *Identity, req *Request) (*Identity, error) {
@@ -275,14 +249,14 @@ func (a *Authenticator) renewSignedAnswer(old *Identity, req *Request) (*Identit
 	if !from.Authorization.IsEnabled() || !assigns(from, old.Account) {
 		return nil, refuse(ErrAuthorization, quoted("User", old.User), "the service that let the user in does not decide any more")
 	}
-	if _, err := a.renewJWT(old.shown, from, req, ""); err != nil {
+	if _, err := a.renewJWT(old.shown, from, req, confined); err != nil {
 		return nil, err
 	}
 	acc, err := a.inForce(old)
 	if err != nil {
 		return nil, err
 	}
-	now, err := a.renewJWT(old, acc, req, from.Subject)
+	now, err := a.renewJWT(old, acc, req, confined)
 	if err == nil && now != old {
 		now.by, now.Nkey, now.User, now.shown = byService, "", old.User, old.shown
 		now.unnamed = old.unnamed

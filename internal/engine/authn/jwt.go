@@ -12,6 +12,7 @@ import (
 
 	"dunlin/internal/core/account"
 	"dunlin/internal/core/claims"
+	"dunlin/internal/proto/sysapi"
 )
 
 // Accounts are the accounts that operators have signed.
@@ -31,6 +32,22 @@ type Signed struct {
 	Text    string // the user's JWT
 	Account *claims.Account
 	Grant   *claims.Grant
+}
+
+// DescribeClaims adds what the user's JWT says to the description of a client. The JWT itself is left out if it is
+// enough to log in, or if the client has not presented it.
+func (id *Identity) DescribeClaims(info *sysapi.ClientInfo) {
+	if id.Signed == nil {
+		if id.Nkey != "" {
+			info.IssuerKey = id.Account // the account stands for the keys in its configuration
+		}
+		return
+	}
+	u := id.Signed.User
+	info.IssuerKey, info.NameTag, info.Tags = u.Issuer, u.Name, u.Tags
+	if id.by == byJWT && !id.Signed.Grant.Bearer {
+		info.JWT = id.Signed.Text
+	}
 }
 
 // UseJWTs makes a accept only clients that present the JWT of a user in accounts. Clients without one are treated as if
@@ -78,7 +95,7 @@ func (a *Authenticator) byJWT(ctx context.Context, req *Request, proxy string) (
 	a.seen.keep(text, u)
 	if service := &acc.Authorization; service.IsEnabled() {
 		if service.AuthUsers.Contains(u.Subject) {
-			return a.guard(id, acc.Subject)
+			return restrict(id, guarded)
 		}
 		return a.bySignedService(ctx, id, req, proxy)
 	}
@@ -137,22 +154,18 @@ func (a *Authenticator) renewSigned(old *Identity, req *Request) (*Identity, err
 	if err != nil {
 		return nil, err
 	}
-	service := &acc.Authorization
-	switch {
-	case !service.IsEnabled():
-		return a.renewJWT(old, acc, req, "")
-	case !service.AuthUsers.Contains(old.Signed.User.Subject):
+	if service := &acc.Authorization; service.IsEnabled() && !service.AuthUsers.Contains(old.Signed.User.Subject) {
 		return a.askLater(context.Background(), req, old.ProxyKey)
 	}
-	return a.renewJWT(old, acc, req, acc.Subject)
+	return a.renewJWT(old, acc, req, guarded)
 }
 
-// renewJWT checks the JWT of old again according to acc, the current form of its account. service is the account of the
-// auth callout service that is involved, "" for none.
-func (a *Authenticator) renewJWT(old *Identity, acc *claims.Account, req *Request, service string) (*Identity, error) {
+// renewJWT checks the JWT of old again according to acc, the current form of its account. limit applies if that account
+// has an auth callout service.
+func (a *Authenticator) renewJWT(old *Identity, acc *claims.Account, req *Request, limit restriction) (*Identity, error) {
 	now, err := admit(old.Signed.User, old.Signed.Text, acc, req, old.ProxyKey)
-	if err == nil {
-		now, err = a.guard(now, service)
+	if err == nil && acc.Authorization.IsEnabled() {
+		now, err = restrict(now, limit)
 	}
 	if err == nil && reflect.DeepEqual(now.Signed.Grant, old.Signed.Grant) && reflect.DeepEqual(now.RawPermissions, old.RawPermissions) {
 		return old, nil

@@ -78,7 +78,7 @@ func (a *Authenticator) issued(req *Request, proxy string, from *OIDC, found map
 		return nil, refuse(ErrAuthorization, claimed(req), "token of "+from.Issuer+": "+err.Error())
 	}
 	if id.ProxyKey = proxy; a.callout != nil {
-		return a.guard(id, a.callout.account())
+		return a.callout.confine(id)
 	}
 	return id, nil
 }

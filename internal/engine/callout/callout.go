@@ -80,7 +80,7 @@ func (a *Asker) in(acc *account.Account) *asking {
 		return c
 	}
 	c := &asking{client: local.New(acc, a.group, "", rand.Uint64()), waiting: make(map[string]chan []byte)}
-	c.inbox = fmt.Sprintf("$SYS._INBOX.%016x.", rand.Uint64())
+	c.inbox = fmt.Sprintf("%s%016x.", authn.CalloutInbox, rand.Uint64())
 	c.client.Subscribe(c.inbox+"*", "", func(m *local.Msg) {
 		c.mu.Lock()
 		to := c.waiting[m.Subject]

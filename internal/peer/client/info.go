@@ -29,6 +29,9 @@ func (c *Client) Info(much broker.Detail) sysapi.ClientInfo {
 	info.Start, info.Host, info.ID = &start, d.IP, c.id
 	info.User, info.Name, info.Lang, info.Version = d.User, d.Name, d.Lang, d.Version
 	info.Kind, info.ClientType = "Client", c.typ.Protocol()
+	if id := c.Identity(); id != nil {
+		id.DescribeClaims(&info)
+	}
 	if d.MQTTClient != "" {
 		info.ClientType, info.MQTTClient = sysapi.TypeMQTT, d.MQTTClient
 	}

@@ -31,6 +31,7 @@ func (o *outlet) RequestInfo(dst []byte, much broker.Detail, service string) []b
 		info.Name, info.Version = c.peer.Load().name, c.peer.Load().version
 		if c.user != nil {
 			info.User = c.user.User
+			c.user.DescribeClaims(&info)
 		}
 		info.Host, _, _ = net.SplitHostPort(c.Address()) // empty if there is no address
 	}

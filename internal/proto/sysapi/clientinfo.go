@@ -18,7 +18,10 @@ type ClientInfo struct {
 	Cluster    string        `json:"cluster,omitempty"`
 	Alternates []string      `json:"alts,omitempty"` // other clusters, nearest first
 	Stop       *time.Time    `json:"stop,omitempty"`
-	NameTag    string        `json:"name_tag,omitempty"` // the name of the account
+	JWT        string        `json:"jwt,omitempty"` // never a bearer token
+	IssuerKey  string        `json:"issuer_key,omitempty"`
+	NameTag    string        `json:"name_tag,omitempty"` // the name of the account in events, and of the user for services
+	Tags       []string      `json:"tags,omitempty"`
 	Kind       string        `json:"kind,omitempty"`
 	ClientType string        `json:"client_type,omitempty"`
 	MQTTClient string        `json:"client_id,omitempty"`
