@@ -175,12 +175,31 @@ func (a *audience) receive(to *member) (answered bool) {
 			header[requestInfo] = requesterAccount(m)
 		}
 		text := fmt.Sprintf("%s got (%s) %s %s %v", a.label(to, m), m.Data, moments(m.Subject), moments(m.Reply), header)
-		a.got = append(a.got, a.tenant.labels.Replace(plain.Replace(text)))
+		if text = a.tenant.labels.Replace(plain.Replace(text)); a.counts(to, m, text) {
+			a.got = append(a.got, text)
+		}
 		if to.step.Answers && m.Reply != "" {
-			answered = to.conn.Publish(m.Reply, fmt.Appendf(nil, "answer to %s.", m.Data)) == nil
+			answered = to.conn.Publish(m.Reply, fmt.Appendf(nil, "%s%s", answerPrefix, m.Data)) == nil
 		}
 	}
 	return answered
+}
+
+const answerPrefix = "answer to "
+
+// counts leaves out what is a matter of chance in nats-server. Across gateways, others than the requester get an answer
+// only if its subscription is not recent. In a cluster of leaf nodes, several servers may pass an answer to the hub.
+func (a *audience) counts(to *member, m *nats.Msg, text string) bool {
+	t := a.barrier.deployment.topology
+	switch {
+	case !strings.HasPrefix(string(m.Data), answerPrefix):
+		return true
+	case t.gateways() != nil:
+		return to.step.Subject == m.Subject
+	case t.hasLeafCluster():
+		return !slices.Contains(a.got, text)
+	}
+	return true
 }
 
 const requestInfo = "Nats-Request-Info"
@@ -198,14 +217,17 @@ func requesterAccount(m *nats.Msg) string {
 // plain makes the description of a message easier to read.
 var plain = strings.NewReplacer(`"`, "", " map[]", "")
 
-// label names a subscriber. Any member of a queue group may get a message, but those near the publisher come first.
+// label names a subscriber. Any member of a queue group may get a message, but within an account, those near the
+// publisher come first.
 func (a *audience) label(to *member, m *nats.Msg) string {
 	s := &to.step
 	if s.Queue == "" {
 		return s.who() + " for " + s.Subject
 	}
 	t := a.barrier.deployment.topology
-	if _, origin, _ := strings.Cut(string(m.Data), " from "); t.location(origin) == t.location(s.Server) {
+	var id, user, server string
+	_, err := fmt.Sscanf(string(m.Data), "%s from %s on %s", &id, &user, &server)
+	if err == nil && user[0] == s.User[0] && t.location(server) == t.location(s.Server) {
 		return "a near member of " + s.Queue
 	}
 	return "a member of " + s.Queue

@@ -91,9 +91,9 @@ func (b *barrier) connect() error {
 	return nil
 }
 
-// client returns the connection for a step with streams.
-func (b *barrier) client(s *Step) *nats.Conn {
-	return b.posts[slices.IndexFunc(b.posts, func(p *post) bool { return p.account.label == s.User && p.server == s.Server })].conn
+// client returns the connection of a post, for steps with streams.
+func (b *barrier) client(account, server string) *nats.Conn {
+	return b.posts[slices.IndexFunc(b.posts, func(p *post) bool { return p.account.label == account && p.server == server })].conn
 }
 
 func (b *barrier) subject(post int) string {

@@ -140,7 +140,7 @@ func (b *batch) playStreams(n *tenant) outcome {
 	last := &n.steps[len(n.steps)-1]
 	if errs := onBothSides(func(side int) (err error) {
 		if err = barriers[side].connect(); err == nil {
-			p.heard[side], err = listen(barriers[side].client(last))
+			p.heard[side], err = listen(barriers[side].client(last.User, last.Server))
 		}
 		return err
 	}); errs != [2]error{} {
@@ -150,6 +150,9 @@ func (b *batch) playStreams(n *tenant) outcome {
 	spread := false
 	for i := range n.steps {
 		s := &n.steps[i]
+		if s.Verb == declare {
+			continue
+		}
 		if !spread {
 			if found := failure(i, onBothSides(func(side int) error { return barriers[side].awaitInterest() })); found != nil {
 				return outcome{found, p.compared}
@@ -157,7 +160,10 @@ func (b *batch) playStreams(n *tenant) outcome {
 		}
 		spread = !strings.Contains(s.Subject, ".CREATE.") && !strings.Contains(s.Subject, ".UPDATE.") && !strings.Contains(s.Subject, ".DELETE.")
 		for side := range p.conns {
-			p.conns[side] = b.sides[side].requester(barriers[side].client(s), replicatedWithin)
+			p.conns[side] = b.sides[side].requester(barriers[side].client(s.User, s.Server), replicatedWithin)
+			if s.User == borrower {
+				p.conns[side].domain = importedDomain
+			}
 		}
 		time.Sleep(b.pause)
 		found := p.judge(n.steps[:i+1], n.relabel(p.step(s)))

@@ -12,22 +12,6 @@ func (t *Topology) maker(seed uint64) *maker {
 	return &maker{Rand: rand.New(rand.NewPCG(seed, uint64(crc32.ChecksumIEEE([]byte(t.Name))))), allowed: map[string][]string{}}
 }
 
-// GenerateStreams returns a case like [Generate], with three replicas for most streams and with clients on random
-// servers.
-func (t *Topology) GenerateStreams(seed uint64) Case {
-	m := t.maker(seed)
-	steps, _ := withAcks(Generate(m.Uint64())) // nothing would show when a message has arrived
-	server, replicated := anyOf(t.allServers()), m.chance(80)
-	for i := range steps {
-		s := &steps[i]
-		s.User, s.Server = "A", server(m).(string)
-		if kind := s.kind(); replicated && (kind == "STREAM.CREATE" || kind == "STREAM.UPDATE") && s.Body.(object)["num_replicas"] == nil {
-			s.Body.(object)["num_replicas"] = 3
-		}
-	}
-	return steps
-}
-
 // GenerateMessages returns a case with accounts, imports, mappings and permissions, whose clients exchange messages
 // through random servers. Unlike those of [GenerateConfig], the accounts are always valid, because many cases share one
 // configuration file.
@@ -250,6 +234,6 @@ func (m *planner) send() {
 	if m.chance(10) {
 		s.Header = map[string]string{"K": "v"}
 	}
-	s.Body = fmt.Sprintf("m%d from %s", len(m.steps), s.Server)
+	s.Body = fmt.Sprintf("m%d from %s", len(m.steps), s.who())
 	m.add(s)
 }

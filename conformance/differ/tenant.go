@@ -161,7 +161,7 @@ func (n *tenant) note(s *Step, number int) {
 	}
 	if s.User != "" {
 		a := add(s.User)
-		a.streams = a.streams || s.usesStreams()
+		a.streams = a.streams || s.usesStreams() && s.User != borrower
 	}
 	switch d := s.Declares; {
 	case d == nil:

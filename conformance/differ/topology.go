@@ -50,6 +50,10 @@ func (n node) isLeaf() bool { return n.hub != "" }
 
 func (t *Topology) hasLeaves() bool { return slices.ContainsFunc(t.nodes, node.isLeaf) }
 
+func (t *Topology) hasLeafCluster() bool {
+	return slices.ContainsFunc(t.nodes, func(n node) bool { return n.isLeaf() && n.cluster != "" })
+}
+
 // servers returns the names of the servers for which match is true.
 func (t *Topology) servers(match func(node) bool) (names []string) {
 	for _, n := range t.nodes {
