@@ -194,6 +194,9 @@ type relay struct {
 
 // Deliver implements sublist.Sink.
 func (r *relay) Deliver(run []wire.Msg, s *sublist.Sub, b *sublist.Batch) int {
+	if r.echoes(b) {
+		return 0
+	}
 	from := b.Edge
 	b.Edge = nil // the publisher's own cluster does not have the messages in this account
 	n := r.edge.sink.Deliver(r.rename(run, b), s, b)
@@ -204,6 +207,9 @@ func (r *relay) Deliver(run []wire.Msg, s *sublist.Sub, b *sublist.Batch) int {
 
 // DeliverQueues implements sublist.PeerSink.
 func (r *relay) DeliverQueues(m *wire.Msg, s *sublist.Sub, queues []string, b *sublist.Batch) bool {
+	if r.echoes(b) {
+		return false
+	}
 	from := b.Edge
 	b.Edge, b.Renamed.Run = nil, append(b.Renamed.Run[:0], *m)
 	run := r.rename(b.Renamed.Run, b)
@@ -212,6 +218,10 @@ func (r *relay) DeliverQueues(m *wire.Msg, s *sublist.Sub, queues []string, b *s
 	clear(b.Renamed.Run)
 	return taken
 }
+
+// echoes reports whether the messages of b have come from the relay's own connection. A service import takes them into
+// the exporting account, and the other side would get its own request back.
+func (r *relay) echoes(b *sublist.Batch) bool { return b.Origin == r.edge.sink }
 
 // rename returns run under the subjects of the importing account. It leaves out messages that would become control
 // messages, because they were not checked as such under their old names.

@@ -104,11 +104,31 @@ func (p *Publisher) into(acc *account.Account) *crossing {
 		at = len(p.across)
 		pub := New(acc, p.next())
 		pub.crossings, pub.Origin, pub.from = p.crossings+1, p.Origin, p
+		if p.Kind == forward.Hub { // each server of this cluster gets the message from the hub, and imports it itself
+			pub.Kind = forward.Hub
+		}
 		p.across = append(p.across, &crossing{pub: pub})
 	}
 	c := p.across[at]
 	c.pub.Now, c.pub.Waits = p.Now, p.Waits
 	return c
+}
+
+// Uplink is a connection to a hub.
+type Uplink interface {
+	// PeerCluster returns the cluster on the other side, or the id of a single server.
+	PeerCluster() string
+}
+
+// bridges reports whether s is the interest of another hub than the one whose message an import has brought here. If the
+// message went back to its own hub, imports on both sides could multiply it or pass it around for ever.
+func (p *Publisher) bridges(s *sublist.Sub) bool {
+	if p.from == nil {
+		return false
+	}
+	from, _ := p.Origin.(Uplink)
+	to, _ := s.Sink.(Uplink)
+	return from != nil && to != nil && from.PeerCluster() != to.PeerCluster()
 }
 
 // target is the subject to which the message in p.one is delivered.

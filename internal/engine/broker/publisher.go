@@ -110,13 +110,12 @@ func (p *Publisher) Publish(m *wire.Msg, hit *sublist.Hit, later bool) (delivere
 	if len(hit.Across) > 0 {
 		delivered += p.cross(hit.Across)
 	}
-	if !p.spreads() && len(hit.Edges) == 0 {
-		return delivered
-	}
-	if p.Kind.Local() { // else another server has named the groups
+	if p.Kind.Local() || p.from != nil { // else another server has named the groups
 		for i := range hit.Groups {
 			delivered += p.choose(&hit.Groups[i])
 		}
+	} else if !p.spreads() && len(hit.Edges) == 0 {
+		return delivered
 	}
 	return delivered + p.deliverPeers(hit)
 }
@@ -280,7 +279,7 @@ func (p *Publisher) spreads() bool { return forward.Reaches(p.Kind, forward.Rout
 
 // reaches reports whether messages of this publisher go to the leaf node or hub of s.
 func (p *Publisher) reaches(s *sublist.Sub) bool {
-	return s.Sink != p.Origin && forward.Reaches(p.Kind, s.Kind)
+	return s.Sink != p.Origin && (forward.Reaches(p.Kind, s.Kind) || p.bridges(s))
 }
 
 // Settle delivers what Publish has gathered. It comes before anything but

@@ -16,6 +16,7 @@ var (
 	_ sublist.FarSink = (*outlet)(nil)
 	_ broker.Witness  = (*outlet)(nil)
 	_ broker.Sender   = (*outlet)(nil)
+	_ broker.Uplink   = (*outlet)(nil)
 )
 
 // Identify implements broker.Witness.
@@ -28,6 +29,9 @@ func (o *outlet) Identify(*sublist.Sub) broker.Identity {
 func (o *outlet) MayPublish(subj []byte) bool {
 	return o.conn.rights.Load().here.allows(subj, nil)
 }
+
+// PeerCluster implements broker.Uplink.
+func (o *outlet) PeerCluster() string { return o.conn.peer.Load().cluster }
 
 // Distance implements sublist.FarSink.
 func (o *outlet) Distance() time.Duration { return o.conn.RTT() }
