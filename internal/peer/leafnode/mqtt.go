@@ -7,6 +7,8 @@ import (
 	"hash/fnv"
 	"log/slog"
 
+	"dunlin/internal/core/forward"
+	"dunlin/internal/core/sublist"
 	"dunlin/internal/proto/jsapi"
 	"dunlin/internal/proto/mqttwire"
 	"dunlin/internal/proto/wire"
@@ -50,6 +52,24 @@ func (r *rights) isCopy(subj []byte) bool {
 	}
 	_, ok := cutTopic(subj)
 	return ok
+}
+
+// otherStorage returns the leaf node that m comes from, if both it and the other side of c have streams, and m may concern
+// them. A hub without streams passes everything else on, for the servers that have no streams either.
+func (c *Conn) otherStorage(m *wire.Msg, b *sublist.Batch) *peer {
+	if isOrdinary(m.Subject) {
+		return nil
+	}
+	if from, ok := b.Origin.(*outlet); ok && c.storesAlone() && from.conn.storesAlone() {
+		return from.conn.peer.Load()
+	}
+	return nil
+}
+
+// storesAlone reports whether the other side is a leaf node with streams, while this side has none.
+func (c *Conn) storesAlone() bool {
+	r := c.rights.Load()
+	return c.Kind == forward.Leaf && r.apart && !r.streams
 }
 
 // topicIn returns the subject of the topic with which MQTT clients get a message to subj, if subj wraps one.

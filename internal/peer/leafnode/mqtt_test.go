@@ -287,3 +287,36 @@ func TestSlowLeafAndMQTT(t *testing.T) {
 		receive(n)
 	}
 }
+
+// TestMQTTAcrossHubWithoutStreams: two leaf nodes keep their own sessions and logs, and get each other's messages once.
+func TestMQTTAcrossHubWithoutStreams(t *testing.T) {
+	t.Parallel()
+	h := topo.StartHub(t, "H", nil)
+	var sites [2]*testkit.Server
+	var readers [2]*testkit.MQTT
+	for i := range sites {
+		sites[i] = topo.StartLeaf(t, fmt.Sprint("L", i), func(o *server.Options) {
+			domain(t, o.ServerName)(o)
+			o.MQTT = server.MQTT{Host: "127.0.0.1", Port: -1}
+		}, h)
+		readers[i] = persistentMQTT(t, sites[i], "reader", "t", 1)
+		if i == 0 { // the logs must not have the same sequences
+			publishMQTT(testkit.JoinMQTT(t, sites[0].MQTTAddr(), "early"), "t", "early", 1)
+			readers[0].Send(0x40, wantMQTT(t, readers[0], "early"))
+		}
+	}
+	syncSites(t, sites)
+	for qos := 1; qos <= 2; qos++ {
+		for i, s := range sites {
+			text := fmt.Sprint("QoS ", qos, " from ", i)
+			publishMQTT(testkit.JoinMQTT(t, s.MQTTAddr(), text), "t", text, qos)
+			for _, reader := range readers {
+				reader.Send(0x40, wantMQTT(t, reader, text))
+			}
+		}
+	}
+	syncSites(t, sites)
+	for _, reader := range readers {
+		reader.Sync()
+	}
+}

@@ -95,7 +95,15 @@ func (o *outlet) append(m *wire.Msg, queues []string, b *sublist.Batch) bool {
 	case c.Pending() > c.Limits().MaxPending && c.overflow.Refuse(&c.Conn, m, b, c.peerName):
 		return false
 	}
-	r := c.rights.Load()
+	r, site := c.rights.Load(), c.site
+	copies := r.isCopy(m.Subject)
+	if from := c.otherStorage(m, b); from != nil {
+		if isMQTTState(m.Subject) {
+			return false
+		}
+		_, copies = cutTopic(m.Subject)
+		site = from.site()
+	}
 	passed := r.out.screen(m)
 	if passed == nil {
 		o.withheld(m)
@@ -104,8 +112,8 @@ func (o *outlet) append(m *wire.Msg, queues []string, b *sublist.Batch) bool {
 	if m = passed; m.Header > 0 && !c.peer.Load().headers {
 		m = routewire.WithoutHeader(m)
 	}
-	if r.isCopy(m.Subject) {
-		copied := logCopy(m, c.site)
+	if copies {
+		copied := logCopy(m, site)
 		m = &copied
 	}
 	queues, fits := c.Trim(m, 0, queues)
