@@ -173,13 +173,13 @@ func TestImportsInACircle(t *testing.T) {
 // there.
 func TestImportsGrantNothing(t *testing.T) {
 	h := topo.StartHub(t, "H", func(o *server.Options) {
-		shares(o, news(""), &config.Import{Account: "NEWS", Subject: "call.>", To: "$JS.edge.API.>"})
+		shares(o, news(""), &config.Import{Account: "NEWS", Subject: "$JS.>"}, &config.Import{Account: "NEWS", Subject: "call.>", To: "$JS.edge.API.>"})
 	})
 	leaf := testkit.Dial(t, h.LeafNodeAddr().String())
 	leaf.Send(`CONNECT {"server_id":"L","user":"APP","pass":"APP","headers":true,"protocol":3}` + "\r\nLS+ >\r\n")
 	leaf.Sync()
 	from := testkit.JoinAs(t, h, "NEWS")
-	from.Send("PUB call.STREAM.DELETE.S 0\r\n\r\n")
+	from.Send("PUB call.STREAM.DELETE.S 0\r\n\r\nPUB $JS.edge.API.STREAM.DELETE.S 0\r\n\r\n")
 	for _, fields := range []string{"Nats-Trace-Only: true\r\n", ""} {
 		header := fmt.Sprintf("NATS/1.0\r\nNats-Trace-Dest: orders\r\n%s\r\n", fields)
 		from.Send("HPUB news.a %d %[1]d\r\n%s\r\n", len(header), header)
@@ -189,4 +189,31 @@ func TestImportsGrantNothing(t *testing.T) {
 	if strings.Count(got, "MSG ") != 1 || !strings.Contains(got, "HMSG news.a") || strings.Contains(got, "orders") {
 		t.Errorf("the leaf node got %q", got)
 	}
+}
+
+// TestServiceImportsInACircle: a request that the hub has passed to its leaf node does not return to the hub.
+func TestServiceImportsInACircle(t *testing.T) {
+	serves := func(o *server.Options, exporter, importer int) {
+		shares(o)
+		o.Accounts[exporter].Exports = []*config.Export{{Subject: "svc", Service: true}}
+		o.Accounts[importer].Imports = []*config.Import{{Account: o.Accounts[exporter].Name, Subject: "svc", Service: true}}
+	}
+	h := topo.StartHub(t, "H", func(o *server.Options) { serves(o, 0, 1) })
+	l := topo.StartLeaf(t, "L", func(o *server.Options) { serves(o, 1, 0); joinAccounts(o, h, "NEWS", "APP") }, h, h)
+	from, last := testkit.JoinAs(t, h, "NEWS"), testkit.JoinAs(t, l, "APP")
+	atHub, atEdge := testkit.JoinAs(t, h, "APP"), testkit.JoinAs(t, l, "NEWS")
+	atHub.Send("SUB svc 1\r\nSUB up 2\r\n")
+	last.Reached(atHub, "up")
+	last.Send("SUB svc 1\r\n")
+	atEdge.Send("SUB down 1\r\n")
+	from.Reached(atEdge, "down")
+	last.Sync()
+	from.Send("PUB svc 1\r\nx\r\n")
+	if line := last.Line(); !strings.Contains(line, "MSG svc 1 ") {
+		t.Fatalf("got %q", line)
+	}
+	for last.Line() != "x" {
+	}
+	last.Send("PUB up 1\r\n+\r\n")
+	atHub.Want("MSG up 2 1", "+")
 }
