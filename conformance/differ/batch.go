@@ -160,10 +160,7 @@ func (b *batch) playStreams(n *tenant) outcome {
 		}
 		spread = !strings.Contains(s.Subject, ".CREATE.") && !strings.Contains(s.Subject, ".UPDATE.") && !strings.Contains(s.Subject, ".DELETE.")
 		for side := range p.conns {
-			p.conns[side] = b.sides[side].requester(barriers[side].client(s.User, s.Server), replicatedWithin)
-			if s.User == borrower {
-				p.conns[side].domain = importedDomain
-			}
+			p.conns[side] = barriers[side].requester(s)
 		}
 		time.Sleep(b.pause)
 		found := p.judge(n.steps[:i+1], n.relabel(p.step(s)))
@@ -176,6 +173,18 @@ func (b *batch) playStreams(n *tenant) outcome {
 		}
 	}
 	return outcome{compared: p.compared}
+}
+
+// requester returns the client for a step with streams.
+func (b *barrier) requester(s *Step) requester {
+	r := b.deployment.requester(b.client(s.User, s.Server), replicatedWithin)
+	if s.User == borrower {
+		r.domain = importedDomain
+	}
+	if s.kind() == "STREAM.CREATE" { // it always gets an answer, but only after an election
+		r.patience = spreadWithin
+	}
+	return r
 }
 
 // needsLook reports whether the effects of a step have to be complete before the next one.

@@ -116,8 +116,13 @@ func withoutPeers(cluster object, consumer bool) object {
 	if consumer {
 		return object{"name": cluster["name"]}
 	}
-	peers, _ := cluster["replicas"].([]any)
-	return object{"name": cluster["name"], "followers": len(peers)}
+	servers := map[any]bool{cluster["leader"]: true}
+	followers, _ := cluster["replicas"].([]any)
+	for _, follower := range followers {
+		servers[follower.(object)["name"]] = true
+	}
+	delete(servers, nil) // during an election, there is no leader
+	return object{"name": cluster["name"], "servers": len(servers)}
 }
 
 // sortedHeader sorts a block of headers, because the client writes them in any order.

@@ -27,7 +27,10 @@ func TestConfigurations(t *testing.T) {
 
 // TestSeedsRepeat: a seed always gives the same case, so a finding can be played again.
 func TestSeedsRepeat(t *testing.T) {
-	for name, generate := range map[string]func(uint64) Case{"streams": Generate, "configurations": GenerateConfig, "upgrades": generateStored} {
+	generators := map[string]func(uint64) Case{"streams": Generate, "configurations": GenerateConfig, "upgrades": generateStored}
+	hub := Topologies()[2]
+	generators["replicated streams"], generators["messages"] = hub.GenerateStreams, hub.GenerateMessages
+	for name, generate := range generators {
 		for seed := range uint64(400) {
 			if a, b := generate(seed).String(), generate(seed).String(); a != b {
 				t.Fatalf("%s, seed %d: first\n%s\nthen\n%s", name, seed, a, b)

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -17,8 +18,8 @@ var shrinkTime = flag.Duration("differ-shrink", 3*time.Minute, "in a topology, s
 // batchSize is how many cases share the servers of a topology.
 const batchSize = 40
 
-// TestTopologies has the subtests TOPOLOGY/messages and TOPOLOGY/streams. Each of them gets an eighth of the time that
-// -differ sets.
+// TestTopologies has the subtests TOPOLOGY/messages and TOPOLOGY/streams, which run at the same time because they mostly
+// wait. Each topology gets the time that -differ sets.
 func TestTopologies(t *testing.T) {
 	t.Parallel()
 	reference, err := target.Reference(t.Context())
@@ -37,8 +38,10 @@ func TestTopologies(t *testing.T) {
 		t.Run(topology.Name, func(t *testing.T) {
 			t.Parallel()
 			s := &Search{Topology: topology, Reference: reference, Dunlin: dunlin, Known: known}
-			t.Run("messages", func(t *testing.T) { search(t, s, *cases/4, topology.GenerateMessages) })
-			t.Run("streams", func(t *testing.T) { search(t, s, *cases/8, topology.GenerateStreams) })
+			var done sync.WaitGroup
+			done.Go(func() { t.Run("messages", func(t *testing.T) { search(t, s, *cases/5, topology.GenerateMessages) }) })
+			t.Run("streams", func(t *testing.T) { search(t, s, *cases/10, topology.GenerateStreams) })
+			done.Wait()
 		})
 	}
 }
