@@ -35,7 +35,7 @@ func (r *rights) separate(cfg *Config, account string, kind forward.Kind, other 
 	if kind == forward.Leaf {
 		r.apart = other
 	} else {
-		r.apart = r.streams || cfg.Info.JetStream
+		r.apart = r.streams || cfg.Info.JetStream || cfg.DefaultDomains[account] != "" // then all calls get a domain here
 	}
 }
 
