@@ -112,8 +112,8 @@ simulate: ## three servers with a stream over SIMTIME (24h) of simulated time, w
 fuzz-server: ## whole servers get odd input from clients, MQTT devices, leaf nodes and archives for ODDTIME (3m) with new seeds; each kind of failure is shown with its seed and the fewest steps
 	$(GO) test -run '^TestOddInput$$' -count 1 -timeout 0 -v ./internal/testkit/serverfuzz -args -odd $(ODDTIME) -odd.first $(SIMSEED) -odd.continue
 
-differ: ## random requests to streams and configurations, played with Dunlin and a real nats-server for DIFFERTIME (3m) with new seeds; any difference is shown with its seed
-	$(GO) -C conformance test -count 1 -timeout 0 -v ./differ -differ $(DIFFERTIME)
+differ: ## random cases with new seeds, played with Dunlin and a real nats-server on one server and in each topology, for DIFFERTIME (3m) each; TOPOLOGY=hub chooses one; any difference is shown with its seed
+	$(GO) -C conformance test -count 1 -timeout 0 -v ./differ $(if $(TOPOLOGY),-run 'TestTopologies/^$(TOPOLOGY)$$') -differ $(DIFFERTIME)
 
 spread: ## CLIENTS (30000) on three servers that two more join, one of which restarts; all have their share within a minute, and no request is lost
 	$(GO) test -run '^TestClientsSpread$$' -count 1 -timeout 0 -v ./cmd/dunlin -args -spread $(CLIENTS)
