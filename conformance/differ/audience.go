@@ -228,9 +228,9 @@ func (a *audience) label(to *member, m *nats.Msg) string {
 	var id, user, server string
 	_, err := fmt.Sscanf(string(m.Data), "%s from %s on %s", &id, &user, &server)
 	if err == nil && user[0] == s.User[0] && t.location(server) == t.location(s.Server) {
-		return "a near member of " + s.Queue
+		return "a near member of " + s.User[:1] + "'s group"
 	}
-	return "a member of " + s.Queue
+	return "a member of " + s.User[:1] + "'s group"
 }
 
 func (a *audience) lastErrors() any {

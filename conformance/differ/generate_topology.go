@@ -200,10 +200,9 @@ func (m *planner) client() Step {
 func (m *planner) subscribe() {
 	s := m.client()
 	s.Verb, s.Answers = subscribe, m.chance(50)
-	if m.chance(30) {
-		// Its members must behave identically, because any of them may get a message. Each account has its own name for
-		// it: across a stream import, nats-server makes one group of those with the same name.
-		s.User, s.Queue, s.Answers = s.User[:1]+"0", "q"+s.User[:1], true
+	if queue := m.queue(s.User[:1]); m.chance(30) && queue != "" {
+		// Its members must behave identically, because any of them may get a message.
+		s.User, s.Queue, s.Answers = s.User[:1]+"0", queue, true
 	}
 	if _, limited := m.allowed[s.User]; limited || m.chance(40) {
 		s.Subject = m.readable(s.User)
@@ -215,6 +214,22 @@ func (m *planner) subscribe() {
 		s.Server = m.pick(m.servers)
 		m.add(s)
 	}
+}
+
+// queue returns a name for the queue group of an account that avoids two faults of nats-server, or "" if there is none.
+// Across a stream import, it makes one group of those with the same name. If a request comes over a leaf node connection
+// for a group of the importing account, it leaves out the service's groups with other names.
+func (m *planner) queue(account string) string {
+	has := func(kind declarationKind) bool {
+		return slices.ContainsFunc(m.steps, func(s Step) bool { return s.Verb == declare && s.Declares.kind == kind })
+	}
+	switch {
+	case !m.topology.hasLeaves() || !has(serviceImport):
+		return "q" + account
+	case !has(streamImport):
+		return "q"
+	}
+	return ""
 }
 
 // leave ends a subscription, or its connection.
