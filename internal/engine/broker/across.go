@@ -122,7 +122,7 @@ type Uplink interface {
 
 // bridges reports whether s is the interest of another hub than the one whose message an import has brought here. If the
 // message went back to its own hub, imports on both sides could multiply it or pass it around for ever.
-func (p *Publisher) bridges(s *sublist.Sub) bool {
+func bridges(p *Publisher, s *sublist.Sub) bool {
 	if p.from == nil {
 		return false
 	}

@@ -279,7 +279,7 @@ func (p *Publisher) spreads() bool { return forward.Reaches(p.Kind, forward.Rout
 
 // reaches reports whether messages of this publisher go to the leaf node or hub of s.
 func (p *Publisher) reaches(s *sublist.Sub) bool {
-	return s.Sink != p.Origin && (forward.Reaches(p.Kind, s.Kind) || p.bridges(s))
+	return s.Sink != p.Origin && (forward.Reaches(p.Kind, s.Kind) || bridges(p, s))
 }
 
 // Settle delivers what Publish has gathered. It comes before anything but
