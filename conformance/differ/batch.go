@@ -2,6 +2,7 @@ package differ
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"slices"
 	"strings"
@@ -164,6 +165,10 @@ func (b *batch) playStreams(n *tenant) outcome {
 		}
 		time.Sleep(b.pause)
 		found := p.judge(n.steps[:i+1], n.relabel(p.step(s)))
+		if s.User == copyist && p.created && len(found) == 0 {
+			reached := onBothSides(func(side int) bool { return awaitOrigin(p.conns[side]) })
+			p.apart = p.apart || !reached[theirs] // it may still get there in the middle of the next steps
+		}
 		if next := i + 1; len(found) == 0 && !p.apart && next < len(n.steps) && needsLook(s, &n.steps[next]) {
 			p.created = false
 			found = p.judge(n.steps[:next], n.relabel(p.settled()))
@@ -185,6 +190,29 @@ func (b *barrier) requester(s *Step) requester {
 		r.patience = spreadWithin
 	}
 	return r
+}
+
+// awaitOrigin reports whether the copyist's stream has reached its origin. Until then, the origin may drop messages that
+// the other side copies.
+func awaitOrigin(conn requester) (reached bool) {
+	type origin struct {
+		Active int64
+		Error  any
+	}
+	await(time.Now().Add(conn.patience/4), func() bool {
+		var info struct {
+			Mirror  origin
+			Sources []origin
+		}
+		reply, err := conn.RequestMsg(conn.addressed(nats.NewMsg("$JS.API.STREAM.INFO.M")), conn.patience)
+		if err != nil || json.Unmarshal(reply.Data, &info) != nil {
+			return false
+		}
+		o := append(info.Sources, info.Mirror)[0]
+		reached = o.Active > 0 && o.Error == nil
+		return reached || o.Error != nil
+	})
+	return reached
 }
 
 // needsLook reports whether the effects of a step have to be complete before the next one.

@@ -81,9 +81,9 @@ func (m *planner) copy(steps Case) {
 		config["sources"] = []any{source}
 	}
 	m.add(Step{User: copyist, Server: m.pick(m.servers), Subject: "$JS.API.STREAM.CREATE.M", Body: config})
-	m.add(Step{User: copyist, Server: m.pick(m.servers), Verb: look, Batch: 500}) // nothing shows when its consumer has been created
-	for range 2 {
+	m.add(Step{User: copyist, Server: m.pick(m.servers), Verb: look})
+	for range 2 { // one at a time, because a limit may remove the first one before it is copied
 		m.add(Step{User: owner, Server: m.pick(m.servers), Subject: strings.ToLower(name) + ".1", Body: "more"})
+		m.add(Step{User: copyist, Server: m.pick(m.servers), Verb: look, Batch: 100})
 	}
-	m.add(Step{User: copyist, Server: m.pick(m.servers), Verb: look, Batch: 100})
 }
