@@ -113,7 +113,6 @@ func (f *Figures) add(more *Figures) {
 func (s *Server) connect(failed func(error)) (*nats.Conn, error) {
 	options := []nats.Option{
 		nats.Name("dunlin bench"), nats.NoReconnect(), nats.Timeout(connectWait),
-		func(o *nats.Options) error { o.TLSConfig = s.TLS; return nil }, // nats.Secure would require TLS
 		nats.ErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) { failed(explain(err)) }),
 		nats.DisconnectErrHandler(func(_ *nats.Conn, err error) {
 			failed(fmt.Errorf("the server closed a connection: %w", cmp.Or(err, nats.ErrConnectionClosed)))
@@ -122,11 +121,21 @@ func (s *Server) connect(failed func(error)) (*nats.Conn, error) {
 	if s.Credentials != "" {
 		options = append(options, nats.UserCredentials(s.Credentials))
 	}
-	c, err := nats.Connect(s.URLs, options...)
+	c, err := s.dial(options)
 	if err != nil {
 		return nil, fmt.Errorf("cannot connect to %s: %w", s.Address(), explain(err))
 	}
 	return c, nil
+}
+
+// dial uses the user's certificates if the server has TLS. Of two servers that are compared, only one may have it.
+func (s *Server) dial(options []nats.Option) (*nats.Conn, error) {
+	if s.TLS != nil && (s.TLS.RootCAs != nil || len(s.TLS.Certificates) > 0) {
+		if c, err := nats.Connect(s.URLs, append(options, nats.Secure(s.TLS))...); !errors.Is(err, nats.ErrSecureConnWanted) {
+			return c, err
+		}
+	}
+	return nats.Connect(s.URLs, options...)
 }
 
 // advice says what to do about errors that have a common cause.
