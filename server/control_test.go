@@ -56,8 +56,9 @@ func inEachTopology(t *testing.T, test func(t *testing.T, home, other *testkit.S
 			return home, testkit.StartFromConfig(t, "other", controlAccounts+testkit.JetStreamBlock(t)+fmt.Sprintf(block, "O", remote))
 		},
 		"leaf node": func(t *testing.T) (home, other *testkit.Server) { // only the hub knows the mappings and imports
-			other = testkit.StartFromConfig(t, "other", controlAccounts+"leafnodes { "+anyPort+" }")
-			return testkit.StartFromConfig(t, "home", testkit.JetStreamBlock(t)+fmt.Sprintf(`leafnodes { remotes: [{url: "nats://a:a@%s"}] }`, other.LeafNodeAddr())), other
+			other = testkit.StartFromConfig(t, "other", controlAccounts+"leafnodes { "+anyPort+` }, default_js_domain { A: "" }`)
+			return testkit.StartFromConfig(t, "home", testkit.JetStreamBlock(t)+fmt.Sprintf(`leafnodes { remotes: [{url: "nats://a:a@%s"}] }
+				default_js_domain { "$G": "" }`, other.LeafNodeAddr())), other
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

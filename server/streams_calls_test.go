@@ -76,11 +76,19 @@ func TestCallsInACluster(t *testing.T) {
 	}
 
 	// The servers ask each other in order to answer. That is no call of a user.
-	calls := func() uint64 { return testkit.Must[*jetstream.AccountInfo](t)(js.AccountInfo(t.Context())).API.Total }
-	before := calls()
-	testkit.Must[jetstream.Stream](t)(js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "SECOND", Replicas: 3}))
-	if more := calls() - before; more != 2 {
-		t.Errorf("%d calls were counted, want the first request for the number, and the creation", more)
+	for _, s := range n {
+		js := testkit.JetStream(t, s, nats.UserInfo("a", "a"))
+		audit := subscribed(t, js.Conn(), jsapi.SubjectAPIAudit)
+		testkit.Eventually(t, "a creation is audited", func() bool {
+			_, _ = js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "ON_" + s.Name(), Replicas: 3}) // repeated until the audit arrives
+			created := false
+			for m, err := audit.NextMsg(0); err == nil; m, err = audit.NextMsg(0) {
+				if created = true; !strings.Contains(string(m.Data), `"subject":"$JS.API.STREAM.CREATE.`) {
+					t.Fatalf("a call that no client made is audited: %s", m.Data)
+				}
+			}
+			return created
+		})
 	}
 }
 

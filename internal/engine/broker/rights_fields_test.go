@@ -22,7 +22,7 @@ var withoutRow = map[string]string{
 		Nats-Msg-Id Nats-Expected-Stream Nats-Expected-Last-Sequence Nats-Expected-Last-Subject-Sequence Nats-Expected-Last-Msg-Id Nats-TTL
 		Nats-Incr Nats-Batch-Id Nats-Batch-Sequence Nats-Batch-Commit Nats-Schedule Nats-Schedule-TTL Nats-Schedule-Rollup
 		Nats-Schedule-Time-Zone Nats-Schedule-Next Nats-Required-Api-Level Nats-Stream-Identity Nats-Trace-Only Nats-Trace-Hop
-		Nats-Trace-Origin-Account dunlin.order_by`,
+		Nats-Trace-Origin-Account dunlin.order_by dunlin.held dunlin.copy`,
 	"its keys count one by one": `StreamConfig.Metadata ConsumerConfig.Metadata`,
 	"selects among what the call gives access to anyway": `
 		ConsumerConfig.FilterSubject ConsumerConfig.FilterSubjects MsgGetRequest.LastFor MsgGetRequest.NextFor MsgGetRequest.NextOf
