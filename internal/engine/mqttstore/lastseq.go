@@ -2,6 +2,7 @@ package mqttstore
 
 import (
 	"context"
+	"fmt"
 	"sync"
 
 	"dunlin/internal/proto/jsapi"
@@ -51,8 +52,14 @@ func (s *Store) LastSeq(ctx context.Context, stream string) (uint64, error) {
 		q = &s.lastRetained
 	}
 	return q.get(func() (uint64, error) {
-		var info struct{ State jsapi.StreamState }
+		var info struct {
+			Error *jsapi.Error
+			State jsapi.StreamState
+		}
 		err := s.CallAPI(ctx, "STREAM.INFO."+stream, nil, &info)
+		if err == nil && info.Error != nil {
+			return 0, fmt.Errorf("stream %s: %w", stream, info.Error)
+		}
 		return info.State.LastSeq, err
 	})
 }

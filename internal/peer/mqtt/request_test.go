@@ -1,6 +1,7 @@
 package mqtt
 
 import (
+	"bytes"
 	"errors"
 	"log/slog"
 	"testing"
@@ -11,6 +12,7 @@ import (
 	"dunlin/internal/engine/local"
 	"dunlin/internal/engine/mqttstore"
 	"dunlin/internal/peer/client"
+	"dunlin/internal/proto/jsapi"
 	"dunlin/internal/proto/mqttwire"
 	"dunlin/internal/proto/wire"
 )
@@ -143,5 +145,29 @@ func TestRefetchWithoutLeader(t *testing.T) {
 		if len(groups.Deliveries) != left {
 			t.Errorf("after %q, %d messages are open", status, len(groups.Deliveries))
 		}
+	}
+}
+
+// TestLoadWithoutLog: a log that cannot answer is not taken for an empty one, to whose start sessions would be rewound.
+func TestLoadWithoutLog(t *testing.T) {
+	group, acc := task.NewGroup("test"), account.New("A")
+	t.Cleanup(group.Close)
+	streams := local.New(acc, group, "", 1)
+	streams.Subscribe("$JS.API.STREAM.INFO.>", "", func(m *local.Msg) {
+		m.Respond(nil, []byte(`{"error":{"code":503,"err_code":10008,"description":"JetStream system temporarily unavailable"}}`))
+	})
+	streams.Subscribe("$JS.API.DIRECT.GET.>", "", func(m *local.Msg) {
+		if bytes.HasPrefix(m.Payload, []byte(`{"seq":1,`)) {
+			m.Respond([]byte("NATS/1.0\r\nNats-Subject: $MQTT.sess.key\r\nNats-Sequence: 1\r\n\r\n"), []byte(`{"format":1,"client":"c","floor":7}`))
+		}
+		m.Respond([]byte(batchEnd), nil)
+	})
+	streams.Subscribe(mqttstore.SessionPrefix+">", "", func(m *local.Msg) {
+		t.Errorf("the session is replaced by %s", m.Payload)
+		m.Respond(nil, []byte(`{"seq":2}`))
+	})
+	a := NewService(group, slog.New(slog.DiscardHandler), "S", Options{}).AddAccount(acc)
+	if err := a.loadSessions(t.Context()); !errors.Is(err, jsapi.ErrClusterNotAvail) {
+		t.Errorf("loading the sessions returned %v", err)
 	}
 }
