@@ -97,6 +97,16 @@ func (p *mqttPort) warn(opts *Options) {
 // open opens the port. This happens early, because its address is announced to other servers.
 func (p *mqttPort) open(opts *Options) error { return p.bind(opts.MQTT.Host, opts.MQTT.Port) }
 
+// hasStream reports whether this server has a replica of a stream, or knows that the cluster has one.
+func (p *mqttPort) hasStream(account, stream string) bool {
+	e := p.streams.engine.Load()
+	if e == nil {
+		return false
+	}
+	g := e.MetaGroup()
+	return e.Has(account, stream) || g != nil && g.Lookup(account, stream) != nil
+}
+
 // listen accepts MQTT clients.
 func (p *mqttPort) listen(opts *Options) error {
 	o := &opts.MQTT
@@ -108,6 +118,7 @@ func (p *mqttPort) listen(opts *Options) error {
 		Settings: mqttSettings(o), SessionExpiry: o.SessionExpiry, Version: "dunlin version " + version.Dunlin, Start: p.start,
 		Store:        store,
 		OlderServers: p.streams.hasPeerWithoutOwners,
+		HasStream:    p.hasStream,
 	})
 	p.service.Store(service)
 	if e := p.streams.engine.Load(); e != nil {

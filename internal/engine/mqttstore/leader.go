@@ -63,8 +63,8 @@ func (in *Inlet) isOpen() bool {
 	return in.store.account.Subs.Below(in.prefix, func(sub *sublist.Sub) bool { return !own || !sub.Kind.Edge() })
 }
 
-// HasLog reports whether a stream stores the QoS 1 and 2 messages of an account.
-func HasLog(acc *account.Account) bool {
+// HasLogLeader reports whether a stream receives the QoS 1 and 2 messages of an account at present.
+func HasLogLeader(acc *account.Account) bool {
 	return acc.Subs.Below([]byte(LogPrefix[:len(LogPrefix)-1]), func(*sublist.Sub) bool { return true })
 }
 

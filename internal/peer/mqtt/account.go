@@ -42,6 +42,8 @@ type Options struct {
 	Store         mqttstore.Options
 	// OlderServers reports whether a connected server finds sessions only by the name in CONNECT. It may be nil.
 	OlderServers func() bool
+	// HasStream reports whether this server knows of a stream, with or without a leader. It may be nil.
+	HasStream func(account, stream string) bool
 }
 
 // expirySeconds returns SessionExpiry as an MQTT 5 session expiry.

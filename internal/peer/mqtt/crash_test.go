@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -31,10 +32,10 @@ cluster {name: C, listen: "127.0.0.%[1]d:6222", compression: off, pool_size: 1,
 `
 
 // startSimulated starts the server with a number from 1 to 3 on a simulated network and disk.
-func startSimulated(t *testing.T, network *simnet.Network, number byte) *simnet.Host {
+func startSimulated(t *testing.T, network *simnet.Network, number byte, settings ...string) *simnet.Host {
 	dir := t.TempDir()
 	file := filepath.Join(dir, "server.conf")
-	if err := os.WriteFile(file, fmt.Appendf(nil, simulatedConfig, number, dir), 0o600); err != nil {
+	if err := os.WriteFile(file, append(fmt.Appendf(nil, simulatedConfig, number, dir), strings.Join(settings, "\n")...), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	host, fs := network.Host(netip.AddrFrom4([4]byte{127, 0, 0, number})), disk.NewMem()
@@ -103,10 +104,10 @@ type simulated struct {
 	clients *simnet.Host
 }
 
-func simulate(t *testing.T) *simulated {
+func simulate(t *testing.T, settings ...string) *simulated {
 	c := &simulated{t: t}
 	for number := range byte(3) {
-		c.servers = append(c.servers, startSimulated(t, &c.network, number+1))
+		c.servers = append(c.servers, startSimulated(t, &c.network, number+1, settings...))
 	}
 	c.clients = c.network.Host(netip.MustParseAddr("127.0.0.9"))
 	time.Sleep(10 * time.Second)

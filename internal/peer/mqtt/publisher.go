@@ -216,7 +216,7 @@ func (p *publisher) publishAndStore(m *mqttwire.Message, ack mqttwire.Type, kind
 		c.logError("MQTT client %q: a message that it has released is dropped: %v", err)
 	}
 	retain, wanted := len(subj) > 0 && m.Retain, len(subj) > 0 && p.needsLog(subj)
-	stores, code := len(p.imports), byte(mqttwire.CodeSuccess)
+	stores, code := len(p.imports.list), byte(mqttwire.CodeSuccess)
 	if retain {
 		stores++
 	}
@@ -241,10 +241,10 @@ func (p *publisher) publishAndStore(m *mqttwire.Message, ack mqttwire.Type, kind
 	if wanted {
 		p.forwardToStream(mqttstore.LogPrefix, subj, kind, uint64(m.ID), p.logHeader(m, msgID), m.Payload)
 	}
-	if len(p.imports) > 0 {
+	if len(p.imports.list) > 0 {
 		id := m.ID
 		c.client.Publisher().FlushAll() // the other account may have to be prepared first
-		c.storeImported(p.imports, m, msgID, func() { c.acker.resolveImported(ack, id) })
+		c.storeImported(p.imports.list, m, msgID, func() { c.acker.resolveImported(ack, id) })
 	}
 	return nil
 }

@@ -58,7 +58,7 @@ func (c *conn) publishWill(w *mqttwire.Message) error {
 	subj, _, err := c.publisher.publishObserved(w)
 	if len(subj) > 0 && c.acct != nil {
 		subj = bytes.Clone(subj) // the next lookup may overwrite it
-		c.storeWill(c.client.Publisher(), w, subj, w.QoS > 0 && c.publisher.needsLog(subj), c.publisher.imports)
+		c.storeWill(c.client.Publisher(), w, subj, w.QoS > 0 && c.publisher.needsLog(subj), c.publisher.imports.list)
 	}
 	return err
 }
@@ -70,7 +70,7 @@ const (
 
 // storeWill sends a published will to the streams, and waits for them. The client's next connection waits too, so what
 // it publishes, such as "online", follows the will. An unconfirmed will is repeated until the client is back.
-func (c *conn) storeWill(pub *broker.Publisher, w *mqttwire.Message, subj []byte, logged bool, imported imports) {
+func (c *conn) storeWill(pub *broker.Publisher, w *mqttwire.Message, subj []byte, logged bool, imported []importedTo) {
 	a, waits := c.acct, 0
 	answered := make(chan struct{}, 2)
 	ctx, cancel := context.WithTimeout(context.Background(), willWait)
@@ -166,10 +166,10 @@ func (c *conn) publishDelayed(w *mqttwire.Message) error {
 		return errWillDenied
 	}
 	subj = bytes.Clone(m.Subject)
-	var imported imports
+	imported := imports{service: a.service}
 	pub.Observer = &imported
 	pub.Publish(&m, pub.Lookup(m.Subject), false)
 	pub.Observer = nil
-	c.storeWill(pub, w, subj, w.QoS > 0, imported)
+	c.storeWill(pub, w, subj, w.QoS > 0, imported.list)
 	return nil
 }
