@@ -2,6 +2,7 @@ package mqtt_test
 
 import (
 	"fmt"
+	"net/netip"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -123,4 +124,43 @@ func TestGroupHidesDollarTopics(t *testing.T) {
 	publish5(p, 2, "$hidden", "hidden")
 	publish5(p, 2, "plain", "plain")
 	expect(t, m, 4, "plain")
+}
+
+// TestGroupIsFoundedTwice: a member that joins at another server at the same time does not end the first one's group.
+func TestGroupIsFoundedTwice(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := simulate(t)
+		for a := range byte(3) {
+			c.network.SetDelay(netip.AddrFrom4([4]byte{127, 0, 0, a + 1}), netip.AddrFrom4([4]byte{127, 0, 0, (a+1)%3 + 1}), 20*time.Millisecond)
+		}
+		var clients [3]*testkit.MQTT
+		for i := range clients {
+			clients[i] = c.connect(i+1, "MQTT", 4, cleanSession, 0, 0, fmt.Sprint("c", i))
+		}
+		for round := range 45 {
+			first, second, topic := clients[round%3], clients[(round+1)%3], fmt.Sprint("jobs", round)
+			first.Send(0x82, 0, 1, "$share/g/"+topic, 1)
+			go func() {
+				time.Sleep(time.Duration(round/3) * 10 * time.Millisecond)
+				second.Send(0x82, 0, 1, "$share/g/"+topic, 1)
+			}()
+			first.Want(0x90, 0, 1, 1)
+			first.Send(0x32, topic, 0, 1, []byte("x"))
+			time.Sleep(time.Second)
+			got := 0
+			for _, m := range []*testkit.MQTT{first, second} {
+				m.Send(0xc0)
+				for p := m.Read(); p[0] != 0xd0; p = m.Read() {
+					if p[0]>>4 == 3 {
+						got++
+						m.Send(0x40, p[len(p)-3:len(p)-1])
+					}
+				}
+			}
+			if got != 1 {
+				t.Errorf("round %d: the members got %d messages", round, got)
+			}
+		}
+	})
 }

@@ -60,16 +60,18 @@ func (g *sharedGroups) joinGroup(s *subscription) error {
 		a.endEarlierGroup(ctx, name)
 	}
 	m := &member{conn: c, name: name, create: consumerRequest(s, name, c.session.persistent), subj: []byte(s.subj), group: s.group}
+	m.presence = a.subscribe(groupInterest{}, groupPrefix+name) // first, or another server would end the new group
 	var got struct{ Error *jsapi.Error }
 	err := a.store.CallAPI(ctx, m.createCall(), m.create, &got)
 	if err == nil && got.Error != nil && !errors.Is(got.Error, jsapi.ErrConsumerAlreadyExists) {
 		err = got.Error
 	}
 	if err != nil && !c.session.resuming { // a session stays in its group; the next tick tries again
+		a.unsubscribe(m.presence)
 		return err
 	}
 	m.inbox, m.paused, m.gaps = pullPrefix+a.service.server+"."+c.cid+"."+name, err != nil, a.possibleGaps()
-	m.sub, m.presence = a.subscribe(m, m.inbox), a.subscribe(groupInterest{}, groupPrefix+name)
+	m.sub = a.subscribe(m, m.inbox)
 	c.queue.Lock()
 	defer c.queue.Unlock()
 	s.member = m
