@@ -79,6 +79,18 @@ func (s *Store) DropHeld(subj string, seq uint64) {
 	s.Writer.Publish(subj, "", header, nil)
 }
 
+// ExpectRepeats is called for a QoS 2 message from another account. It leaves the marker of a released message, by
+// which all servers know that the log has to recognise repetitions.
+func (s *Store) ExpectRepeats() {
+	const refresh = 10 // seconds
+	now, last := time.Now().Unix(), s.repeatsMarkedAt.Load()
+	if now-last < refresh || !s.repeatsMarkedAt.CompareAndSwap(last, now) {
+		return
+	}
+	header := fmt.Appendf(nil, "NATS/1.0\r\n%s:%ds\r\n%s:-\r\n\r\n", jsapi.HdrTTL, RepeatWindow/time.Second+refresh, doneField)
+	s.Send(&Parcel{Subject: QoS2Prefix + "imported.0", Header: header, Lifetime: RepeatWindow})
+}
+
 // DropSessionHeld removes the unreleased messages of the session with a key.
 func (s *Store) DropSessionHeld(ctx context.Context, key string) error {
 	return s.ReadAll(ctx, SessionsStream, QoS2Prefix+key+".*", func(resp Response) {

@@ -38,7 +38,8 @@ type Store struct {
 	group   *task.Group
 	reply   func(n uint64) []byte
 
-	ownsStreams               atomic.Bool // the streams are in this server's cluster
+	ownsStreams               atomic.Bool  // the streams are in this server's cluster
+	repeatsMarkedAt           atomic.Int64 // see ExpectRepeats; in seconds since 1970
 	inlets                    [4]Inlet
 	lastMessage, lastRetained lastSeqQuery
 

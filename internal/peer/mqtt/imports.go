@@ -78,6 +78,9 @@ func (c *conn) storeImported(list []importedTo, m *mqttwire.Message, msgID []byt
 		if err != nil {
 			c.logError("MQTT client %q: its message may not be stored in account %q: %v", to.account.Name, err)
 		}
+		if msgID != nil {
+			other.store.ExpectRepeats()
+		}
 		other.store.InletOf([]byte(mqttstore.LogPrefix)).Wait(ctx) // or later messages would overtake the repetition
 		other.store.Send(&mqttstore.Parcel{
 			Subject: mqttstore.LogPrefix + to.subj, Header: header, Body: bytes.Clone(m.Payload), Lifetime: importLifetime,

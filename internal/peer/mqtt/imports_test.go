@@ -109,3 +109,32 @@ func TestImportDuringElection(t *testing.T) {
 		receive(t, c.connect(other+1, "MQTT", 4, keepSession, 0, 0, "lamp"), "on")
 	})
 }
+
+// TestRepeatedReleaseAcrossImport: the other account still recognises a QoS 2 message whose PUBREL comes again.
+func TestRepeatedReleaseAcrossImport(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := simulate(t, fmt.Sprintf(importingAccounts, "jetstream: enabled,", lampImport), "no_auth_user: admin")
+		lamp := subscribe(c.connect(1, "MQTT", 4, cleanSession|0xc0, 0, 0, "lamp", "ann", "ann"), "home/lamp", 1)
+		p := c.connect(2, "MQTT", 4, keepSession, 0, 0, "switch")
+		js := testkit.Must[jetstream.JetStream](t)(jetstream.New(c.dial(1)))
+		config := testkit.Must[jetstream.Stream](t)(js.Stream(t.Context(), "$MQTT_msgs")).CachedInfo().Config
+		limit := func(size int32) {
+			config.MaxMsgSize = size
+			testkit.Must[jetstream.Stream](t)(js.UpdateStream(t.Context(), config))
+		}
+		limit(1) // so that the publisher gets no PUBCOMP
+		p.Send(0x34, "light", 0, 1, []byte("on"))
+		p.Want(0x50, 0, 1)
+		p.Send(0x62, 0, 1)
+		p.Closed()
+		receive(t, lamp, "on")
+		limit(-1)
+		time.Sleep(30 * time.Second)
+		p = c.connect(2, "MQTT", 4, keepSession, 0, 0, "switch")
+		p.Send(0x62, 0, 1)
+		p.Want(0x70, 0, 1)
+		time.Sleep(time.Second)
+		lamp.Sync()
+	})
+}
