@@ -30,7 +30,7 @@ func (d Difference) String() string {
 // signature returns the same text for differences that probably have the same cause.
 func (d Difference) signature() string {
 	if d.Path == ".arrived" { // which contains every message
-		return d.Kind + d.Path
+		return fmt.Sprint(d.Kind, d.Path, d.Ref == "[]", d.Own == "[]")
 	}
 	return digits.ReplaceAllString(d.String(), "#")
 }
@@ -44,6 +44,10 @@ func answer(m *nats.Msg) any {
 		header := object{}
 		for key, values := range m.Header {
 			header[key] = masked(key, strings.Join(values, " + "))
+			var fields object
+			if key == requestInfo && len(values) == 1 && json.Unmarshal([]byte(values[0]), &fields) == nil {
+				header[key] = masked(key, show(fields)) // in sorted order
+			}
 		}
 		out["header"] = header
 	}
@@ -68,6 +72,9 @@ func masked(key string, v any) any {
 	case map[string]any:
 		delete(v, "idle_reason") // exists only in Dunlin, like the next one
 		delete(v, "oldest_unacked")
+		if cluster, ok := v["cluster"].(object); ok {
+			v["cluster"] = withoutPeers(cluster, v["stream_name"] != nil)
+		}
 		for k, inner := range v {
 			v[k] = masked(k, inner)
 		}
@@ -77,6 +84,9 @@ func masked(key string, v any) any {
 		}
 		if key == "consumers" { // those of mirrors and sources are sorted by names that differ
 			slices.SortStableFunc(v, func(a, b any) int { return strings.Compare(identity(a), identity(b)) })
+		}
+		if key == "alternates" { // those in one cluster have no fixed order
+			slices.SortFunc(v, func(a, b any) int { return strings.Compare(show(a), show(b)) })
 		}
 		if key == "sources" { // in nats-server, they have no fixed order
 			slices.SortFunc(v, func(a, b any) int { return strings.Compare(origin(a), origin(b)) })
@@ -98,6 +108,21 @@ func masked(key string, v any) any {
 		}
 	}
 	return v
+}
+
+// withoutPeers removes the names of the servers that have a stream or a consumer, which are chosen at random. In Dunlin, a
+// consumer has the replicas of its stream.
+func withoutPeers(cluster object, consumer bool) object {
+	if consumer {
+		return object{"name": cluster["name"]}
+	}
+	servers := map[any]bool{cluster["leader"]: true}
+	followers, _ := cluster["replicas"].([]any)
+	for _, follower := range followers {
+		servers[follower.(object)["name"]] = true
+	}
+	delete(servers, nil) // during an election, there is no leader
+	return object{"name": cluster["name"], "servers": len(servers)}
 }
 
 // sortedHeader sorts a block of headers, because the client writes them in any order.
@@ -139,6 +164,8 @@ var (
 	route  = regexp.MustCompile(`\b_R_\.[\w.]+`)                                                     // a reply subject that leads back into another account
 	trip   = regexp.MustCompile(`("(?:rtt|id)":)\d+`)                                                // in Nats-Request-Info
 	copier = regexp.MustCompile(`(\$JS\.[MS]\.|JS_(?:MIRROR|SRC)_|Nats-Stream-Source: \S+:)\w{8}\b`) // of mirrors and sources
+	patch  = regexp.MustCompile(`\b(2\.\d\d)\.\d+\b`)                                                // so that any release of the same series can be the reference
+	token  = regexp.MustCompile(`\beyJ[\w.-]+`)
 	unique = regexp.MustCompile(`\b[A-Za-z0-9]{22}\b`)
 )
 
@@ -156,6 +183,8 @@ func moments(text string) string {
 		}
 		return s
 	})
+	text = token.ReplaceAllString(text, "<jwt>")
+	text = patch.ReplaceAllString(text, "$1")
 	text = route.ReplaceAllString(text, "<reply>")
 	text = trip.ReplaceAllString(text, "$1<number>")
 	text = copier.ReplaceAllString(text, "$1<id>")
@@ -216,14 +245,10 @@ func walk(path string, a, b any, differ func(string, any, any)) {
 	case []any:
 		y, ok := b.([]any)
 		if ok && path == ".arrived" {
-			only := func(a, b []any) []any {
-				return slices.DeleteFunc(slices.Clone(a), func(v any) bool { return slices.Contains(b, v) })
-			}
-			if x, y = only(x, y), only(y, x); len(x)+len(y) > 0 {
+			if x, y = surplus(x, y), surplus(y, x); len(x)+len(y) > 0 {
 				differ(path, x, y)
-				return
 			}
-			x, y = a.([]any), b.([]any)
+			return
 		}
 		if !ok || len(x) != len(y) {
 			break
@@ -236,6 +261,17 @@ func walk(path string, a, b any, differ func(string, any, any)) {
 	if !reflect.DeepEqual(a, b) {
 		differ(path, a, b)
 	}
+}
+
+// surplus returns the elements that a has more often than b.
+func surplus(a, b []any) []any {
+	a = slices.Clone(a)
+	for _, v := range b {
+		if i := slices.Index(a, v); i >= 0 {
+			a = slices.Delete(a, i, i+1)
+		}
+	}
+	return a
 }
 
 // show formats v as JSON.
