@@ -32,8 +32,8 @@ type edge struct {
 
 	mu      sync.Mutex
 	shadows map[edgeKey][]edgeShadow
-	// relays has the sink for each import that renames, and under nil the one for all others. A publisher sends a message
-	// once for each sink, however many subscriptions match.
+	// relays has the sink for each import that renames or names acknowledgements, and under nil the one for all others. A
+	// publisher sends a message once for each sink, however many subscriptions match.
 	relays map[*StreamImport]*relay
 }
 
@@ -177,7 +177,7 @@ func (e *edge) announce(d edgeShadow, delta int) {
 
 // relay returns the sink for the shadows of im. The caller holds mu.
 func (e *edge) relay(im *StreamImport) *relay {
-	if im.unchanged() {
+	if im.unchanged() && !im.namesAcks() {
 		im = nil
 	}
 	if e.relays[im] == nil {
@@ -192,7 +192,7 @@ func (e *edge) relay(im *StreamImport) *relay {
 // relay passes messages of an exporting account to a leaf node or hub of the importing one.
 type relay struct {
 	edge *edge
-	im   *StreamImport // nil if subjects keep their names
+	im   *StreamImport // nil if it serves several imports, whose subjects keep their names
 }
 
 // Deliver implements sublist.Sink.
@@ -227,15 +227,20 @@ func (r *relay) DeliverQueues(m *wire.Msg, s *sublist.Sub, queues []string, b *s
 func (r *relay) echoes(b *sublist.Batch) bool { return b.Origin == r.edge.sink }
 
 // rename returns run under the subjects of the importing account. The other side cannot tell imported messages from
-// others, so API calls are left out, and so is whatever only becomes a control message by its new name.
+// others, so control messages are left out, except for the acknowledgements that an import names: see mayFeed.
 func (r *relay) rename(run []wire.Msg, b *sublist.Batch) []wire.Msg {
-	if r.im != nil {
+	barred := perm.IsControl
+	switch {
+	case r.im == nil:
+	case r.im.unchanged():
+		barred = perm.IsCall
+	default:
 		return slices.DeleteFunc(r.im.renameRun(run, b), func(m wire.Msg) bool { return perm.IsControl(m.Subject) })
 	}
 	for i := range run {
-		if perm.IsCall(run[i].Subject) {
+		if barred(run[i].Subject) {
 			b.Renamed.Run = append(b.Renamed.Run[:0], run...)
-			return slices.DeleteFunc(b.Renamed.Run, func(m wire.Msg) bool { return perm.IsCall(m.Subject) })
+			return slices.DeleteFunc(b.Renamed.Run, func(m wire.Msg) bool { return barred(m.Subject) })
 		}
 	}
 	return run

@@ -152,7 +152,12 @@ func Wanting(s *sublist.Sub) *sublist.Sub {
 // never be executed in the importing one. Its acknowledgements only count there if the import asks for them by name:
 // under another name, they were not checked as control messages, and with ">" they are meant for its own consumers.
 func (im *StreamImport) mayFeed(subj string) bool {
-	return !perm.IsControl([]byte(subj)) || !perm.IsCall([]byte(subj)) && im.unchanged() && perm.IsControl([]byte(im.here))
+	return !perm.IsControl([]byte(subj)) || !perm.IsCall([]byte(subj)) && im.unchanged() && im.namesAcks()
+}
+
+// namesAcks reports whether the import is only about control messages that are replies, such as acknowledgements.
+func (im *StreamImport) namesAcks() bool {
+	return perm.IsControl([]byte(im.here)) && !perm.IsCall([]byte(im.here))
 }
 
 // newShadow subscribes to the part of im that s matches. It returns nil if there is none.

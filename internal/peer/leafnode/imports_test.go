@@ -217,3 +217,23 @@ func TestServiceImportsInACircle(t *testing.T) {
 	last.Send("PUB up 1\r\n+\r\n")
 	atHub.Want("MSG up 2 1", "+")
 }
+
+// TestImportedAcknowledgements: with an import of everything, the exporting account's acknowledgements would settle the
+// jobs of a consumer with the same name on the other side. They cross only if an import names them.
+func TestImportedAcknowledgements(t *testing.T) {
+	const ack, flow = "$JS.ACK.S.C.1.1.1.1.0", "$JS.FC.S.C.abcd"
+	all, acks := &config.Import{Account: "NEWS", Subject: ">"}, &config.Import{Account: "NEWS", Subject: "$JS.ACK.>"}
+	for want, imports := range [][]*config.Import{{all}, {acks, news("")}} {
+		h := topo.StartHub(t, "H", func(o *server.Options) { shares(o, imports...) })
+		leaf := testkit.Dial(t, h.LeafNodeAddr().String())
+		leaf.Send(`CONNECT {"server_id":"L","user":"APP","pass":"APP"}` + "\r\nLS+ >\r\nLS+ $JS.ACK.S.C.*.*.*.*.*\r\n")
+		leaf.Sync()
+		from := testkit.JoinAs(t, h, "NEWS")
+		from.Send("PUB %s 0\r\n\r\nPUB %s 0\r\n\r\nPUB news.a 0\r\n\r\n", ack, flow)
+		from.Sync()
+		got := strings.Join(leaf.Sync(), "\n")
+		if strings.Count(got, "MSG "+ack) != want || strings.Contains(got, "MSG "+flow) || !strings.Contains(got, "MSG news.a") {
+			t.Errorf("with an import of %s, the leaf node got %q", imports[0].Subject, got)
+		}
+	}
+}
