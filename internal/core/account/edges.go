@@ -29,6 +29,7 @@ type edge struct {
 	remote  *sublist.Remote
 	sink    sublist.PeerSink
 	count   sublist.Counter // in account itself
+	narrow  func(sublist.Counter) sublist.Counter
 
 	mu      sync.Mutex
 	shadows map[edgeKey][]edgeShadow
@@ -42,14 +43,18 @@ type edgeKey struct{ subject, queue string }
 
 // edgeShadow is the part of a subscription of the other side that one import covers.
 type edgeShadow struct {
-	im  *StreamImport
-	sub *sublist.Sub
+	im   *StreamImport
+	sub  *sublist.Sub
+	here string // the subject of sub in the importing account
 }
 
 // Attach makes the imports of a apply to the interest of a leaf node or hub, until Detach. r must be new, and deliver to
-// sink.
-func Attach(a *Account, r *sublist.Remote, sink sublist.PeerSink, kind forward.Kind) {
-	e := &edge{account: a, kind: kind, remote: r, sink: sink, count: r.Count}
+// sink. narrow, unless nil, wraps the counters of that interest, to reduce it to what the other side may receive.
+func Attach(a *Account, r *sublist.Remote, sink sublist.PeerSink, kind forward.Kind, narrow func(sublist.Counter) sublist.Counter) {
+	if narrow == nil {
+		narrow = func(count sublist.Counter) sublist.Counter { return count }
+	}
+	e := &edge{account: a, kind: kind, remote: r, sink: sink, count: narrow(r.Count), narrow: narrow}
 	r.Count = e
 	a.Leaves.mu.Lock()
 	defer a.Leaves.mu.Unlock()
@@ -135,7 +140,7 @@ func (e *edge) recast(key edgeKey) (changed []edgeShadow) {
 			continue
 		}
 		both, _ := subject.Intersect(s.Subject(), im.here)
-		d := edgeShadow{im, sublist.NewStandIn(e.relay(im), im.Out(nil, []byte(both)), s)}
+		d := edgeShadow{im, sublist.NewStandIn(e.relay(im), im.Out(nil, []byte(both)), s), both}
 		now = append(now, d)
 		at := slices.IndexFunc(old, func(d edgeShadow) bool { return d.im == im })
 		if at < 0 {
@@ -172,7 +177,18 @@ func (e *edge) announce(d edgeShadow, delta int) {
 	if e.kind == forward.Leaf && c.Leaves != nil {
 		c.source = &c.Leaves.imported
 	}
-	c.Change(d.sub.Subject(), d.sub.Queue(), int32(delta))
+	e.narrow(&exported{c, d.im}).Change(d.here, d.sub.Queue(), int32(delta))
+}
+
+// exported counts subjects of the importing account under their names in the exporting one.
+type exported struct {
+	counter
+	im *StreamImport
+}
+
+// Change implements sublist.Counter.
+func (x *exported) Change(subj, queue string, delta int32) {
+	x.counter.Change(string(x.im.Out(nil, []byte(subj))), queue, delta)
 }
 
 // relay returns the sink for the shadows of im. The caller holds mu.

@@ -30,7 +30,7 @@ func withLeaf(sink sublist.PeerSink) (*account.Account, *sublist.Remote) {
 	a.Leaves = account.NewLeaves(account.Edges{Accepts: true})
 	r := sublist.NewRemote(&a.Subs, sink, forward.Leaf)
 	r.Count = a.Counter(forward.Leaf, "L", a.Leaves.Join("L"))
-	account.Attach(a, r, sink, forward.Leaf)
+	account.Attach(a, r, sink, forward.Leaf, nil)
 	return a, r
 }
 

@@ -77,11 +77,8 @@ func (c *Conn) open(name string) *Account {
 	acc.Links.Add(1)
 	in := &Account{Account: acc, sink: c.Sink(acc), pub: broker.New(acc, c.ID)}
 	in.remote = c.remote(in, c.Kind, c.Cluster, c.Own)
-	if c.Narrow != nil {
-		in.remote.Count = c.Narrow(in.remote.Count)
-	}
 	if c.Kind.Edge() {
-		account.Attach(acc, in.remote, in.sink, c.Kind)
+		account.Attach(acc, in.remote, in.sink, c.Kind, c.Narrow)
 	}
 	in.pub.Kind, in.pub.Origin, in.pub.Link = c.Kind, in.sink, c.pongs
 	c.mu.Lock()

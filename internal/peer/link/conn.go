@@ -82,7 +82,7 @@ type Setup struct {
 	// Mapped, unless nil, reports whether a message may be published after the account's mappings have changed its
 	// subject.
 	Mapped func(from, to []byte) bool
-	// Narrow, unless nil, returns the counter for the other server's interest, given that of the account.
+	// Narrow, unless nil, returns the counter for the interest of a leaf node or hub, given that of an account.
 	Narrow func(sublist.Counter) sublist.Counter
 	// Sink returns the sink for the other server's interest in an account.
 	Sink func(acc *account.Account) sublist.PeerSink
