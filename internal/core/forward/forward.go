@@ -46,7 +46,7 @@ func (k Kind) Falls() bool { return k.Edge() || k == Distant }
 func (k Kind) Crosses() bool { return k == Service || k == Answer }
 
 // table has a row for each origin and a column for each target. A message that has passed to another account starts
-// again there, as if a client had published it, unless it comes from a hub.
+// again there, as if a client had published it, unless it is a request from a hub.
 var table = [kinds][kinds]bool{
 	Client: {Client: true, Stream: true, Service: true, Answer: true, Route: true, Gateway: true, Return: true, Leaf: true, Hub: true, Distant: true},
 	// The server where a request was published passes it to the account that answers.

@@ -110,13 +110,10 @@ func (p *Publisher) into(acc *account.Account) *crossing {
 		at = len(p.across)
 		pub := New(acc, p.next())
 		pub.crossings, pub.Origin, pub.from = p.crossings+1, p.Origin, p
-		if p.Kind == forward.Hub { // each server of this cluster gets the message from the hub, and imports it itself
-			pub.Kind = forward.Hub
-		}
 		p.across = append(p.across, &crossing{pub: pub})
 	}
 	c := p.across[at]
-	c.pub.Now, c.pub.Waits, c.pub.Observer = p.Now, p.Waits, p.Observer
+	c.pub.Now, c.pub.Waits, c.pub.Observer, c.pub.Kind = p.Now, p.Waits, p.Observer, forward.Client
 	return c
 }
 
@@ -149,6 +146,9 @@ func (p *Publisher) target() []byte {
 func (p *Publisher) ask(im *account.ServiceImport) int {
 	m := &p.one[0]
 	c := p.into(im.From)
+	if p.Kind == forward.Hub { // each server of this cluster gets the request from the hub, and imports it itself
+		c.pub.Kind = forward.Hub
+	}
 	c.subject = im.Out(c.subject[:0], p.target())
 	c.reply = c.reply[:0]
 	var answers *account.Answers

@@ -102,3 +102,17 @@ func TestRequestIsNotImportedBack(t *testing.T) {
 		t.Errorf("the leaf node got %q", line)
 	}
 }
+
+// TestAnswerFromHubSpreads: unlike a request, a hub's answer reaches only one server at the edge, which has to pass it on.
+func TestAnswerFromHubSpreads(t *testing.T) {
+	h := topo.StartHub(t, "H", func(o *server.Options) { shares(o) })
+	edge := topo.StartCluster(t, 2, func(_ int, o *server.Options) { serves(o); joinAccounts(o, h, "NEWS") })
+	from, inbox, service := testkit.JoinAs(t, edge[0], "APP"), testkit.JoinAs(t, edge[1], "APP"), testkit.JoinAs(t, h, "NEWS")
+	service.Send("SUB news.a 1\r\n")
+	inbox.Send("SUB inbox 1\r\n")
+	from.Reached(service, "news.a")
+	from.Reached(inbox, "inbox")
+	from.Send("PUB news.a inbox 0\r\n\r\n")
+	service.Send("PUB %s 3\r\nend\r\n", strings.Fields(service.Line())[3])
+	inbox.Want("MSG inbox 1 3", "end")
+}
