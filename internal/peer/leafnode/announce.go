@@ -15,7 +15,7 @@ type addresses struct{ plain, web []string }
 func (c *Conn) announcement(own string) []string {
 	c.told = c.nodes.urls.Load()
 	if c.cfg.NoAdvertise {
-		return nil
+		return []string{} // without a list, nats-server before 2.15 believes that it has dialed the wrong port
 	}
 	if c.told != nil && len(c.told.plain) > 0 {
 		return c.told.plain

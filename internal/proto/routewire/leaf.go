@@ -37,7 +37,7 @@ type LeafInfo struct {
 	InfoOnConnect bool      `json:"info_on_connect,omitempty"` // sent only by ports for leaf nodes
 	Import        *Subjects `json:"import,omitempty"`          // what the leaf node may subscribe to
 	Export        *Subjects `json:"export,omitempty"`          // what it may publish
-	LeafNodeURLs  []string  `json:"leafnode_urls,omitempty"`
+	LeafNodeURLs  []string  `json:"leafnode_urls,omitzero"`
 	WSConnectURLs []string  `json:"ws_connect_urls,omitempty"` // the same for leaf nodes that connect over WebSocket
 	// Answers is how many responses to a request the leaf node may publish even if Export does not allow their subject,
 	// and for how long. Only Dunlin sends it.
