@@ -158,7 +158,8 @@ func (c *Conn) connected(arg []byte) {
 		return
 	}
 	c.counted = true
-	r, err := ofUser(c.cfg.home(c.account.Name), id.RawPermissions, mapping.Accounts{Own: m.RemoteAccount, LeafRemote: c.account.Name}.ResolveAll(m.DenyPub))
+	denied := resolveDenied(c, mapping.Accounts{Own: m.RemoteAccount, LeafRemote: c.account.Name}, m.DenyPub)
+	r, err := ofUser(c.cfg.home(c.account.Name), id.RawPermissions, denied)
 	if err != nil {
 		c.Violation("The leaf node denies what is not a subject: " + err.Error())
 		return

@@ -13,6 +13,7 @@ import (
 
 	"github.com/nats-io/nkeys"
 
+	"dunlin/internal/core/mapping"
 	"dunlin/internal/peer/link"
 	"dunlin/internal/proto/routewire"
 	"dunlin/internal/proto/sysapi"
@@ -195,7 +196,9 @@ func (c *Conn) heard(arg []byte) {
 		return
 	}
 	c.StopTimer()
-	r, err := ofHub(c.cfg.home(c.account.Name), info, c.remote)
+	accounts := mapping.Accounts{Own: c.account.Name, LeafRemote: info.RemoteAccount}
+	imports, exports := resolveDenied(c, accounts, c.remote.DenyImports), resolveDenied(c, accounts, c.remote.DenyExports)
+	r, err := ofHub(c.cfg.home(c.account.Name), info, imports, exports)
 	if err != nil {
 		c.Violation("The hub's permissions are not valid: " + err.Error())
 		return

@@ -2,6 +2,8 @@ package leafnode
 
 import (
 	"bytes"
+	"fmt"
+	"log/slog"
 	"slices"
 	"strings"
 
@@ -86,10 +88,9 @@ func ofUser(home string, p *perm.Permissions, denied []string) (r rights, err er
 	return r, err
 }
 
-// ofHub returns the rights on a connection to a hub that has sent info.
-func ofHub(home string, info *routewire.LeafInfo, remote *Remote) (r rights, err error) {
-	accounts := mapping.Accounts{Own: remote.Account, LeafRemote: info.RemoteAccount}
-	imports, exports := accounts.ResolveAll(remote.DenyImports), accounts.ResolveAll(remote.DenyExports)
+// ofHub returns the rights on a connection to a hub that has sent info. imports and exports are the deny lists of the
+// remote.
+func ofHub(home string, info *routewire.LeafInfo, imports, exports []string) (r rights, err error) {
 	if r.in, err = newFilter(home, subjectsOf(info.Import), &perm.Subjects{Deny: imports}); err != nil {
 		return r, err
 	}
@@ -101,6 +102,16 @@ func ofHub(home string, info *routewire.LeafInfo, remote *Remote) (r rights, err
 	}
 	r.out, err = newFilter(home, subjectsOf(info.Export), &perm.Subjects{Deny: exports})
 	return r, err
+}
+
+// resolveDenied replaces the account hash functions in a deny list, and warns about the entries in which one remains.
+func resolveDenied(c *Conn, accounts mapping.Accounts, denied []string) []string {
+	for _, entry := range denied {
+		if accounts.Check(entry) != nil {
+			c.Say(slog.LevelWarn, fmt.Sprintf("The deny entry %.256q denies nothing, because the other server has not named the account for its function; write the hash itself, or upgrade that server", entry))
+		}
+	}
+	return accounts.ResolveAll(denied)
 }
 
 func subjectsOf(s *routewire.Subjects) *perm.Subjects {
