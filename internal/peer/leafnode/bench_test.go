@@ -40,3 +40,24 @@ func BenchmarkEntrance(b *testing.B) {
 		})
 	}
 }
+
+// BenchmarkOutlet measures the way of a message from one leaf node to another.
+func BenchmarkOutlet(b *testing.B) {
+	o := &server.Options{LeafNodes: server.LeafNodes{Host: "127.0.0.1", Port: -1}}
+	o.Auth.Users = []*server.User{{Name: "edge", Password: "edge"}}
+	hub := testkit.Start(b, o)
+	from, to := rawLeaf(b, hub), testkit.Dial(b, hub.LeafNodeAddr().String())
+	to.Send(`CONNECT {"server_id":"other","user":"edge","pass":"edge"}` + "\r\nLS+ orders.>\r\n")
+	to.Sync()
+	go to.Discard()
+	const batch = 1000
+	text := bytes.Repeat([]byte("LMSG orders.eu.new 5\r\nhello\r\n"), batch)
+	b.ReportAllocs()
+	b.ResetTimer()
+	for sent := 0; sent < b.N; sent += batch {
+		if err := from.TrySend(text); err != nil {
+			b.Fatal(err)
+		}
+	}
+	from.Sync()
+}

@@ -40,7 +40,7 @@ func (o *outlet) Distance() time.Duration { return o.conn.RTT() }
 // Deliver implements sublist.Sink.
 func (o *outlet) Deliver(run []wire.Msg, _ *sublist.Sub, b *sublist.Batch) (taken int) {
 	c := o.conn
-	if c.sameCluster(b) {
+	if c.sameCluster(b) || o.isolatedFrom(b) {
 		return 0
 	}
 	rights, may := c.rights.Load(), true
@@ -69,7 +69,7 @@ func (o *outlet) isAnswer(subj []byte, now int64) bool {
 // DeliverQueues implements sublist.PeerSink.
 func (o *outlet) DeliverQueues(m *wire.Msg, _ *sublist.Sub, queues []string, b *sublist.Batch) bool {
 	c := o.conn
-	if c.sameCluster(b) || !c.rights.Load().lets(m.Subject, queues) {
+	if c.sameCluster(b) || o.isolatedFrom(b) || !c.rights.Load().lets(m.Subject, queues) {
 		return false
 	}
 	c.Lock()
@@ -87,6 +87,13 @@ func (c *Conn) sameCluster(b *sublist.Batch) bool {
 		}
 	}
 	return b.Edge != nil && string(b.Edge) == c.peer.Load().cluster
+}
+
+// isolatedFrom reports whether the messages of b come from a leaf node, and the other side is an isolated one. Hiding its
+// interest is not enough, because a subscriber on the hub may draw the same messages.
+func (o *outlet) isolatedFrom(b *sublist.Batch) bool {
+	c := o.conn
+	return b.Edge != nil && c.Kind == forward.Leaf && (c.isolated || c.account.Leaves.Down == nil)
 }
 
 // append adds m to the queue. It returns false if the queue is closed or full. The caller holds the queue's lock, which
