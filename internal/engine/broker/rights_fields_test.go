@@ -23,7 +23,8 @@ var withoutRow = map[string]string{
 		Nats-Incr Nats-Batch-Id Nats-Batch-Sequence Nats-Batch-Commit Nats-Schedule Nats-Schedule-TTL Nats-Schedule-Rollup
 		Nats-Schedule-Time-Zone Nats-Schedule-Next Nats-Required-Api-Level Nats-Stream-Identity Nats-Trace-Only Nats-Trace-Hop
 		Nats-Trace-Origin-Account dunlin.order_by`,
-	"its keys count one by one": `StreamConfig.Metadata ConsumerConfig.Metadata`,
+	"its keys count one by one":                                      `StreamConfig.Metadata ConsumerConfig.Metadata`,
+	"notes of dunlin migrate, in which no server looks for subjects": `dunlin.held dunlin.copy`,
 	"selects among what the call gives access to anyway": `
 		ConsumerConfig.FilterSubject ConsumerConfig.FilterSubjects MsgGetRequest.LastFor MsgGetRequest.NextFor MsgGetRequest.NextOf
 		MsgGetRequest.MultiLast PurgeRequest.Filter StreamInfoRequest.SubjectsFilter StreamsRequest.Subject Republish.Source
