@@ -87,7 +87,7 @@ func (s *Search) Confirm(ctx context.Context, suspects []Finding) (confirmed, un
 
 // Shrink removes steps, and then parts of steps, while the same difference still occurs. It first tries each removal
 // alone, and then those that worked together.
-func (s *Search) Shrink(ctx context.Context, f Finding, end time.Time) (_ Finding, err error) {
+func (s *Search) Shrink(ctx context.Context, f Finding, end time.Time) (Finding, error) {
 	for _, removalsOf := range []func(Case) []removal{stepRemovals, stepRemovals, partRemovals} {
 		if time.Now().After(end) {
 			break
@@ -96,9 +96,8 @@ func (s *Search) Shrink(ctx context.Context, f Finding, end time.Time) (_ Findin
 		for _, r := range removalsOf(f.Case) {
 			alone = append(alone, []removal{r})
 		}
-		var harmless []removal
-		smallest := f
-		if smallest, harmless, err = s.try(ctx, f, alone[:min(len(alone), variantsMax)]); err != nil {
+		smallest, harmless, err := s.try(ctx, f, alone[:min(len(alone), variantsMax)])
+		if err != nil {
 			return f, err
 		}
 		for size := len(harmless); size > 1; size -= 1 + size/4 {
