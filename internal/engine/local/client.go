@@ -97,6 +97,12 @@ type sink struct {
 	handler Handler
 }
 
+// IsOrigin reports whether a message that comes from who was published by a Client.
+func IsOrigin(who sublist.Sink) bool {
+	_, ok := who.(*sink)
+	return ok
+}
+
 // RequestInfo implements broker.Requestor: the server sends requests on behalf of the account.
 func (s *sink) RequestInfo(dst []byte, _ broker.Detail, service string) []byte {
 	text, err := json.Marshal(&sysapi.ClientInfo{Account: s.client.account.Name, Service: service})

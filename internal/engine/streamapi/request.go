@@ -298,9 +298,8 @@ func (r *request) audit(response []byte) {
 
 // isOwn reports whether a server made the call, with askLeader, in order to answer one of a client.
 func isOwn(r *request) bool {
-	_, client := r.who.(broker.Requestor)
 	_, server := r.who.(sublist.PeerSink)
-	return (server || !client) && r.to.Call == jsapi.StreamInfoCall && r.headerUint(hdrStreamID) != 0
+	return (server || local.IsOrigin(r.who)) && r.to.Call == jsapi.StreamInfoCall && r.headerUint(hdrStreamID) != 0
 }
 
 // requesterInfo describes the requester, for events.
