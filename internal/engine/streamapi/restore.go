@@ -72,10 +72,6 @@ func (r *request) restoreStream() {
 		return
 	}
 	s, config := r.svc, &q.Config
-	if s.Env.Net == nil && config.Replicas > 1 {
-		s.Env.Log.Warn(fmt.Sprintf("Stream %q of account %q is restored with one replica instead of %d, because this server is not in a cluster", r.to.Stream, s.Account.Name, config.Replicas))
-		config.Replicas = 1
-	}
 	job := &restoreJob{
 		svc: s, state: q.State, by: r, who: r.requesterInfo(), begun: time.Now().UTC(), read: make(chan struct{}),
 		assignment: s.newStream(config), user: r.restorer(),
@@ -110,6 +106,13 @@ func (job *restoreJob) check() *jsapi.Error {
 	}
 	scope := s.scope(false)
 	scope.Restoring = true
+	if !scope.Clustered && config.Replicas > 1 {
+		if err := jsapi.CheckStreamAlone(config, scope); err != nil {
+			return err
+		}
+		s.Env.Log.Warn(fmt.Sprintf("Stream %q of account %q is restored with one replica instead of %d, because this server is not in a cluster", config.Name, s.Account.Name, config.Replicas))
+		config.Replicas = 1
+	}
 	if err := jsapi.CheckStream(config, scope); err != nil {
 		return err
 	}

@@ -187,6 +187,7 @@ func TestRestoreRefused(t *testing.T) {
 			{"S", `{"config":{"name":"X"},"state":{}}`, "stream name in subject does not match request"},
 			{"THERE", `{"config":{"name":"THERE"},"state":{}}`, "stream name already in use, cannot restore"},
 			{"S", `{"config":{"name":"S","subjects":["there.a"]},"state":{}}`, "subjects overlap with an existing stream"},
+			{"S", `{"config":{"name":"S","num_replicas":6},"state":{}}`, "maximum replicas is 5"},
 		} {
 			answer := w.Call("$JS.API.STREAM.RESTORE."+c.stream, c.body)
 			var got jsapi.RestoreResponse
