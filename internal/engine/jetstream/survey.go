@@ -55,7 +55,7 @@ func (e *Engine) surveyReplicas(g *metagroup.Group) (leaders map[consensus.Node]
 		for _, p := range t.Partitions() {
 			stopped := p.Replicated() && p.Fault() != nil // its leader only knows that the log is complete
 			log := p.Log()
-			if !stopped && (log == nil || p.IsLeader() || log.Leader() == 0 && excused(p.Assignment())) {
+			if !stopped && (log == nil || p.IsLeader() || excused(p.Assignment())) {
 				continue
 			}
 			if stopped || log.Leader() == 0 {
